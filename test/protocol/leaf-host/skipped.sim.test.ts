@@ -1,7 +1,9 @@
 /** Which leaves get a gap when their gateway learns of a broadcast from before its join. */
 import { expect } from 'vitest';
 import type { MemberId } from '../../../src/base/member-id.js';
+import { Skipped } from '../../../src/protocol/broadcast/skipped.js';
 import type { Core } from '../../../src/protocol/member.js';
+import type { MemberRow } from '../../../src/protocol/membership/row.js';
 import { until, upTo, world } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
 
@@ -51,6 +53,20 @@ test('ignores a broadcast older than every neighbor', 1, (seed) => {
   const { addSender, learn, skippedId } = start(seed);
   const sender = addSender(6000);
   expect([1n, skippedId].map((id) => learn(sender, id))).toEqual([0, 1]);
+});
+
+test('needs one witness that supports relay and is older than the broadcast', 1, (seed) => {
+  const { self } = start(seed).core;
+  const isReported = (...witnesses: Partial<MemberRow>[]) => {
+    const skipped = new Skipped();
+    for (const witness of witnesses) skipped.addWitness({ revision: self.revision, ...witness } as MemberRow);
+    skipped.add({ origin: self.id, messageId: 5n }, 0);
+    return skipped.take(self) !== undefined;
+  };
+  expect(isReported({ version: 4n }, { version: 6n })).toBe(true);
+  expect(isReported({ version: 4n, incarnation: 6n })).toBe(true);
+  expect(isReported({ version: 0n, incarnation: 6n })).toBe(false);
+  expect(isReported({ version: 4n, revision: 1 })).toBe(false);
 });
 
 test('ignores a sender that appeared during the join', 1, (seed) => {
