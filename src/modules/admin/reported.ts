@@ -34,6 +34,14 @@ const INTERNAL_DROPS: readonly string[] = [
   'packetsFailed',
   'seedAddressesOverLimit',
 ] satisfies CounterName[];
+/** Input that arrived intact, and that the application could not use. No outage of its sender causes that. */
+const CONTENT_DROPS: readonly (string | undefined)[] = [
+  'messagesInvalid',
+  'messagesWithoutHandler',
+  'payloadsNotDecoded',
+  'requestsInvalid',
+  'requestsWithoutHandler',
+] satisfies CounterName[];
 /** The prefixes of the counters for what arrives at the transport. A port for UDP and TCP is private. */
 const PORT_DROPS = ['transport.', 'frames', 'packetsNotDecoded', 'v1FramesRefused'];
 
@@ -126,7 +134,7 @@ function isHarmless({ kind, name = '' }: HealthReason, address: string): boolean
 function explains({ code, members, from = [], quorum }: Finding, note: Note): boolean {
   if (note.reason) {
     const { kind, name } = note.reason;
-    if (kind === 'advice') return false;
+    if (kind === 'advice' || kind === 'callback' || (kind === 'dropped' && CONTENT_DROPS.includes(name))) return false;
     if (SYMPTOMS[code]?.some((symptom) => symptom === (kind === 'dropped' ? name : kind))) return true;
     // Members that share an address cannot meet, which causes their other warnings.
     if (code === 'address-unreachable' && members.length > 1) return note.members.every((id) => members.includes(id));

@@ -292,6 +292,19 @@ describe('what members already know', () => {
     expect([brief(faults), harmlessNotes(facts(faults), [])]).toEqual([[], [`${address} reports: ${reason}`]]);
   });
 
+  test.each([
+    'dropped: requestsInvalid: type price from c: expected a number',
+    'dropped: messagesInvalid: type chat from c: expected a string',
+    'dropped: payloadsNotDecoded: type price from c',
+    'dropped: requestsWithoutHandler: type price from c',
+    'dropped: messagesWithoutHandler: type chat from c',
+    'schema of price failed: no account for c',
+  ])('takes no refused content for evidence of a stall: %s', (reason) => {
+    const faults = { reports: { a: warns(reason) }, journals: { c: [stall(-10_000)] } };
+    expect(brief(faults)).toEqual(['event-loop-stalled c +0']);
+    expect(harmlessNotes(facts(faults), doctor(faults))).toEqual([`a:1 reports: ${reason}`]);
+  });
+
   test.each(['framesNotOpened', 'joinsRejected', 'effectsFailed'])('reports %s at a private port', (name) => {
     expect(brief({ reports: { a: warns(`dropped: ${name}`) } })).toEqual(['health-warning a +0']);
   });
