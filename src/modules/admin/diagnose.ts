@@ -285,7 +285,7 @@ function quorums({ reports, unanswered }: Examination, names: Names): Finding[] 
         message: `${label} ${problem ? `reports: ${problem}` : 'has no leader'}`,
         fix:
           automatic && voters.length === 0
-            ? 'run at least voters.expect members that have the tag and open it, and check their join addresses'
+            ? 'run at least voters.expect members that have the tag and open it, and list every voter in join; locks and jobs can use a backend instead'
             : 'start all voters with the same voters option, and repair any blocked path between them',
       },
     ];

@@ -28,7 +28,7 @@ describe('founding', () => {
 
   test.each([
     ['a failed lookup', /the lookup of api failed: SERVFAIL/],
-    ['a lookup without this member', /join does not resolve to this member/],
+    ['a lookup without this member', /join does not resolve to this member.* list every voter in join .* backend/],
     ['a silent address', /ghost, to which join resolves, has not responded/],
   ])('%s founds nothing', async (fault, reason) => {
     const { harness, dns, member, start, settled } = deployment();

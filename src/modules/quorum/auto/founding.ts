@@ -24,6 +24,7 @@ export interface Found {
 
 export const UNLISTED_FIX =
   'it must resolve to every running replica, ready or not (Kubernetes: publishNotReadyAddresses)';
+const ONE_SEED_FIX = 'One seed is not enough: list every voter in join or, for locks and jobs, use a backend';
 
 /** @param isConfirmed - whether an operator has confirmed that nothing runs at the addresses that do not respond. */
 export function founding(options: FoundingOptions, isConfirmed: () => boolean): Purpose<Found> {
@@ -41,7 +42,7 @@ export function founding(options: FoundingOptions, isConfirmed: () => boolean): 
         return `${silent[0]}, to which join resolves, has not responded. If nothing runs there, run "${recoverCommand(options.quorumName)}"`;
       return members.includes(name)
         ? [...members, ...tagged()]
-        : `join does not resolve to this member; ${UNLISTED_FIX}`;
+        : `join does not resolve to this member; ${UNLISTED_FIX}. ${ONE_SEED_FIX}`;
     },
     objection(from, { origin, holdMs }) {
       if (origin) return `member ${from} knows an existing quorum`;
