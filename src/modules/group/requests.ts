@@ -1,9 +1,11 @@
 /** Requests to a group: to all members, or to one at a time until one responds. */
 import { whenAborted } from '../../base/drive.js';
 import { GossipError, type GossipErrorCode } from '../../base/errors.js';
-import { loginGuard } from '../../cluster/module-host.js';
+import { loginGuard, settingsOf } from '../../cluster/module-host.js';
 import type { Cluster, Member, MemberId, RequestType } from '../../index.js';
 import { RequestError } from '../../messages/request-error.js';
+import { HungMembers } from './hung-members.js';
+import { Rotation } from './rotation.js';
 
 /** Options for a request to a group; see `Cluster.request`. */
 export interface AskOptions {
@@ -88,8 +90,10 @@ async function pooled<T>(items: readonly T[], work: (item: T, index: number) => 
 export class GroupRequests {
   /** By member: cancels its open requests of {@link any}. */
   readonly #pending = new Map<MemberId, Set<(why: GossipError) => void>>();
-  /** A round-robin iterator that follows changes to the group. */
-  #round: Iterator<Member> | undefined;
+  readonly #firstAttempts: Rotation;
+  /** If a retry took a turn, the next call could start at the member that has just failed. */
+  readonly #retries: Rotation;
+  readonly #hung: HungMembers;
   /** How often a request was sent to another member after a failure. */
   again = 0;
 
@@ -97,7 +101,11 @@ export class GroupRequests {
     private readonly cluster: Cluster,
     private readonly members: ReadonlyMap<MemberId, Member>,
     private readonly arrivals: Arrivals,
-  ) {}
+  ) {
+    this.#firstAttempts = new Rotation(cluster, members);
+    this.#retries = new Rotation(cluster, members);
+    this.#hung = new HungMembers(settingsOf(cluster).clock);
+  }
 
   /** Open requests of {@link any}. */
   get pending(): number {
@@ -135,7 +143,8 @@ export class GroupRequests {
     const checkLogin = loginGuard(this.cluster);
     let hasWaited = false;
     for (;;) {
-      const member = this.#next(tried);
+      const rotation = failure || search?.isRepeated ? this.#retries : this.#firstAttempts;
+      const member = rotation.next(tried, this.#comesLast);
       const isLastRound = !search || search.isOver() || failure?.code === 'ERR_REFUSED';
       if (!member && !hasWaited && isLastRound && this.arrivals.isExpected) {
         const hasMember = () => [...this.members.keys()].some((id) => id !== this.cluster.id && !tried.has(id));
@@ -185,8 +194,13 @@ export class GroupRequests {
     const pending = this.#pending.get(member.id) ?? new Set();
     this.#pending.set(member.id, pending.add(giveUp));
     try {
-      return await this.cluster.request(member, request, data, { ...options, signal: attempt.signal });
+      const response = await this.cluster.request(member, request, data, { ...options, signal: attempt.signal });
+      this.#hung.forget(member.id);
+      return response;
     } catch (error) {
+      if (error instanceof RequestError) this.#hung.forget(member.id);
+      else if (isOf(error, 'ERR_TIMEOUT') && this.members.has(member.id))
+        this.#hung.timedOut(member.id, options.timeoutMs ?? settingsOf(this.cluster).requestTimeoutMs);
       throw why ?? error;
     } finally {
       stop?.();
@@ -195,31 +209,14 @@ export class GroupRequests {
     }
   }
 
-  /** The next member that was not asked yet. Members that are alive come before suspects. */
-  #next(tried: ReadonlySet<MemberId>): Member | undefined {
-    let suspect: Member | undefined;
-    for (let left = this.members.size; left > 0; left--) {
-      const member = this.#turn();
-      if (member.id === this.cluster.id || tried.has(member.id)) continue;
-      if (member.state === 'alive') return member;
-      suspect ??= member;
-    }
-    return suspect;
-  }
+  readonly #comesLast = ({ id, state }: Member): boolean => {
+    const others = this.members.size - Number(this.members.has(this.cluster.id));
+    return state !== 'alive' || this.#hung.comesLast(id, this.#pending.has(id), others);
+  };
 
-  /** The next member. The group must not be empty. */
-  #turn(): Member {
-    let next = this.#round?.next();
-    if (!next || next.done) {
-      const first = !this.#round;
-      this.#round = this.members.values();
-      // All members see the group in the same order. Each starts at another place, by its own id, so that requests
-      // spread.
-      const skip = first ? Number.parseInt(this.cluster.id.slice(-6), 16) % this.members.size : 0;
-      for (let left = skip; left > 0; left--) this.#round.next();
-      next = this.#round.next();
-    }
-    return next.value;
+  /** A member is no longer in the group. */
+  forget(id: MemberId): void {
+    this.#hung.forget(id);
   }
 
   gone(id: MemberId): void {

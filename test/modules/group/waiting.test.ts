@@ -1,23 +1,13 @@
 /** `requestAny` while no member can take the request, with and without `waitMs`. */
 import { expect, test } from 'vitest';
-import { type Cluster, type ClusterOptions, defineRequest, RequestError } from '../../../src/index.js';
+import { type Cluster, RequestError } from '../../../src/index.js';
 import { createGroup } from '../../../src/modules/group/index.js';
 import { openLeaf } from '../../client/both-kinds.js';
 import { clientWorld, range } from '../../client/world.js';
-import { code, Harness } from '../../support/cluster-harness.js';
+import { code } from '../../support/cluster-harness.js';
+import { fleet, never, work } from './fleet.js';
 
-const work = defineRequest<unknown, unknown>('work');
 const WAIT = { waitMs: 60_000 };
-const never = () => new Promise(() => {});
-
-/** A caller, and workers without handlers. */
-async function fleet(count: number, caller: Partial<ClusterOptions> = {}, worker: Partial<ClusterOptions> = {}) {
-  const h = new Harness();
-  const members = await h.members(count + 1, (index) => (index ? { tags: ['worker'], ...worker } : caller));
-  const [api, ...workers] = members as [Cluster, Cluster, Cluster];
-  const addWorker = () => h.member({ tags: ['worker'], join: api.address });
-  return { h, api, workers, addWorker, group: createGroup(api, { tag: 'worker' }) };
-}
 
 test.each([
   ['ERR_UNKNOWN_MEMBER', 0],

@@ -1,0 +1,38 @@
+/** Round-robin over the members of a group, which follows changes to the group. */
+import type { Member, MemberId } from '../../index.js';
+
+export class Rotation {
+  #round: Iterator<Member> | undefined;
+
+  constructor(
+    private readonly self: { readonly id: MemberId },
+    private readonly members: ReadonlyMap<MemberId, Member>,
+  ) {}
+
+  /** The next other member that was not tried yet. One that comes last is chosen only if no other is left. */
+  next(tried: ReadonlySet<MemberId>, comesLast: (member: Member) => boolean): Member | undefined {
+    let last: Member | undefined;
+    for (let left = this.members.size; left > 0; left--) {
+      const member = this.#turn();
+      if (member.id === this.self.id || tried.has(member.id)) continue;
+      if (!comesLast(member)) return member;
+      last ??= member;
+    }
+    return last;
+  }
+
+  /** The next member. The group must not be empty. */
+  #turn(): Member {
+    let next = this.#round?.next();
+    if (!next || next.done) {
+      const first = !this.#round;
+      this.#round = this.members.values();
+      // All members see the group in the same order. Each starts at another place, by its own id, so that requests
+      // spread.
+      const skip = first ? Number.parseInt(this.self.id.slice(-6), 16) % this.members.size : 0;
+      for (let left = skip; left > 0; left--) this.#round.next();
+      next = this.#round.next();
+    }
+    return next.value;
+  }
+}

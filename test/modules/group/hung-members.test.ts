@@ -1,0 +1,142 @@
+/** `requestAny` with workers that respond to probes, but not to requests. */
+import { expect, test } from 'vitest';
+import { RequestError } from '../../../src/index.js';
+import { createGroup } from '../../../src/modules/group/index.js';
+import { range } from '../../client/world.js';
+import { failing } from '../../support/cluster-harness.js';
+import { fleet, never, work } from './fleet.js';
+
+/** The first `hung` workers hang. `runs` counts the requests of each worker. */
+async function hungFleet(count: number, hung = 1, timeoutMs = 100) {
+  const it = await fleet(count, { tags: ['worker'] }, { requestTimeoutMs: 60_000 });
+  const runs = range(count).map(() => 0);
+  const handlers = range(count).map((at): (() => unknown) => (at < hung ? never : () => at));
+  for (const [at, worker] of it.workers.entries())
+    worker.handle(work, () => {
+      runs[at] = (runs[at] as number) + 1;
+      return handlers[at]?.();
+    });
+  const call = () => it.group.requestAny(work, 1, { timeoutMs }).catch((error) => error.code);
+  /** Makes calls at once. @returns how many of them each worker got first. */
+  const burst = async (calls: number) => {
+    const before = [...runs];
+    for (const _ of range(calls)) void call();
+    await it.h.clock.advance(0);
+    return runs.map((now, at) => now - (before[at] as number));
+  };
+  /** Lets each hung worker time out twice. */
+  const timeOut = async () => {
+    await burst(2 * count);
+    await it.h.clock.advance(timeoutMs);
+  };
+  return { ...it, runs, handlers, call, burst, timeOut };
+}
+
+test('a retry does not take the next turn', async () => {
+  const { h, group, workers } = await fleet(2);
+  workers[1].handle(work, () => 'done');
+  for (const _ of range(20)) await h.within(group.requestAny(work, 1), 0);
+  expect(group.stats().askedAgain).toBe(10);
+});
+
+test('retries spread over the other members', async () => {
+  const { h, runs, burst } = await hungFleet(3);
+  await burst(30);
+  await h.clock.advance(100);
+  expect(runs).toEqual([10, 15, 15]);
+});
+
+test('a member comes last after two timeouts', async () => {
+  const { h, runs, call, group } = await hungFleet(2);
+  const events: unknown[] = [];
+  for (const event of ['change', 'left'] as const) group.on(event as 'left', (one) => events.push(one));
+  for (const _ of range(20)) expect(await h.within(call(), 100)).toBe(1);
+  expect([runs, group.size, events]).toEqual([[2, 20], 3, []]);
+});
+
+test('a result between two timeouts keeps its turns', async () => {
+  const { h, runs, handlers, call } = await hungFleet(2);
+  handlers[0] = () => ((runs[0] as number) % 2 ? never() : 0);
+  for (const _ of range(20)) await h.within(call(), 100);
+  expect(runs[0]).toBe(10);
+});
+
+test.each([
+  [100, 5000],
+  [3000, 15_000],
+])('a timeout of %d ms causes a pause of %d ms', async (timeoutMs, pauseMs) => {
+  const { h, burst, timeOut } = await hungFleet(2, 1, timeoutMs);
+  await timeOut();
+  for (const _ of range(2)) {
+    await h.clock.advance(pauseMs - 1);
+    expect(await burst(10)).toEqual([0, 10]);
+    await h.clock.advance(1);
+    expect(await burst(10)).toEqual([1, 9]);
+    await h.clock.advance(timeoutMs);
+  }
+});
+
+test.each([
+  ['a result', () => 0, 5],
+  ['a RequestError', () => Promise.reject(new RequestError('ERR_TIMEOUT', 'mine')), 5],
+  ['an exception', failing('no'), 1],
+])('after the pause, %s decides its share', async (_, handler, share) => {
+  const { h, handlers, burst, timeOut } = await hungFleet(2);
+  await timeOut();
+  handlers[0] = handler;
+  await h.clock.advance(5000);
+  expect(await burst(10)).toEqual([1, 9]);
+  expect(await burst(10)).toEqual([share, 10 - share]);
+});
+
+test('a late result does not end the pause', async () => {
+  const { h, handlers, burst, timeOut } = await hungFleet(2);
+  handlers[0] = () => new Promise((resolve) => h.clock.schedule(200, () => resolve(0)));
+  await timeOut();
+  await h.clock.advance(1000);
+  expect(await burst(10)).toEqual([0, 10]);
+});
+
+test('a paused member gets what no other takes', async () => {
+  const { h, handlers, call, timeOut } = await hungFleet(2);
+  await timeOut();
+  handlers.reverse();
+  expect(await h.within(call(), 100)).toBe(1);
+});
+
+test.each([
+  [4, 2, [0, 0, 6, 6]],
+  [3, 2, [4, 4, 4]],
+])('of %d members, %d hung ones give the shares %j', async (count, hung, shares) => {
+  const { h, burst, timeOut } = await hungFleet(count, hung);
+  await timeOut();
+  await h.clock.advance(1000);
+  expect(await burst(12)).toEqual(shares);
+});
+
+test('a member that has left no longer counts as hung', async () => {
+  const { h, workers, burst, timeOut } = await hungFleet(3, 2);
+  await timeOut();
+  await h.within(workers[0].leave({ timeoutMs: 0 }), 1000);
+  await h.clock.advance(1000);
+  expect(await burst(10)).toEqual([0, 0, 10]);
+});
+
+test('another group still gives it turns', async () => {
+  const { h, api, runs, timeOut } = await hungFleet(2);
+  await timeOut();
+  const other = createGroup(api, { tag: 'worker' });
+  await h.within(Promise.all(range(4).map(() => other.requestAny(work, 1, { timeoutMs: 100 }))), 100);
+  expect(runs[0]).toBe(4);
+});
+
+test('under 5 % of a minute of calls wait for it', async () => {
+  const { h, runs, call } = await hungFleet(3, 1, 1000);
+  const calls: Promise<unknown>[] = [];
+  for (const _ of range(6000)) {
+    calls.push(call());
+    await h.clock.advance(10);
+  }
+  expect(new Set(await h.within(Promise.all(calls), 1000))).toEqual(new Set([1, 2]));
+  expect(runs[0]).toBeLessThan(0.05 * 6000);
+}, 30_000);
