@@ -187,6 +187,23 @@ test('messages published before subscribing survive an unmount', async () => {
   await until(() => expect(received).toEqual(['one', 'two']));
 });
 
+test.each(['client', 'member'])('publish of a %s sends the data of the call', async (kind) => {
+  const lines = defineMessage<number[]>('chat');
+  const received: number[][] = [];
+  (await channels.subscribe('room')).on(lines, ({ data }) => received.push(data));
+  const room = probe(() => useChannel('room'));
+  createPage(kind === 'client' ? { client: connect('ada') } : { cluster: server, channels })(room.element());
+  // Before the subscription has started, and afterwards.
+  for (const line of [1, 2]) {
+    const batch = [line];
+    const published = room.last().publish(lines, batch);
+    batch.length = 0;
+    await published;
+  }
+  await until(() => expect(received).toEqual([[1], [2]]));
+  await expect(room.last().publish(lines, Symbol() as never)).rejects.toMatchObject({ code: 'ERR_CODEC' });
+});
+
 test('reports a revocation, and a gap after retry', async () => {
   const room = probe(() => ({ ...useChannel('room'), users: usePresence('room', 'here') }));
   createPage({ client: connect('ada') })(room.element());
