@@ -18,8 +18,7 @@ import {
   useSyncExternalStore,
 } from 'react';
 import type { Client, ClientStatus, GossipError, MessageType, Publication } from '../../client/index.js';
-import type { Codec } from '../../codec/codec.js';
-import type { Cluster, ClusterStatus, Member, MemberState, Message } from '../../index.js';
+import type { Cluster, ClusterStatus, Codec, Member, MemberState, Message } from '../../index.js';
 import type { Channels } from '../../modules/channel/index.js';
 import type { Store } from '../../modules/store/store.js';
 import { type ChannelState, SharedChannels, SUBSCRIBING, type Visit } from './channels.js';
@@ -66,7 +65,7 @@ interface Provided {
 }
 
 const Context = /* @__PURE__ */ createContext<Provided | undefined>(undefined);
-/** The key of a client's codec. */
+/** The key of the codec in a client and in `Channels`. */
 const CODEC = /* @__PURE__ */ Symbol.for('isogossip.codec');
 const NO_MEMBERS: readonly Member[] = /* @__PURE__ */ Object.freeze([]);
 const nothing = (): undefined => undefined;
@@ -98,7 +97,7 @@ function provide({ client, cluster, channels }: GossipProviderProps): Provided {
   }
   const source = client ?? channels;
   const shared = new SharedChannels({
-    codec: client ? (client as unknown as Record<symbol, Codec>)[CODEC] : cluster?.shell?.options.codec,
+    codec: (source as Record<symbol, Codec> | undefined)?.[CODEC],
     async subscribe(name, options) {
       if (source) return source.subscribe(name, options);
       throw new TypeError('a leaf needs <GossipProvider channels={createChannels(cluster)}>');
