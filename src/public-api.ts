@@ -10,6 +10,7 @@ export type { TracedCall, Tracing } from './base/tracing.js';
 export type { Cipher, KeyedCipher, Keyring } from './cipher/cipher.js';
 export { Cluster } from './cluster/cluster.js';
 export type { ClusterEvent, EventMap, Member, Message } from './cluster/events.js';
+export type { CallStats } from './cluster/messaging/call-stats.js';
 export type { RequestHandler } from './cluster/messaging/responder.js';
 export { type ClusterOptions, PRESETS, type Preset, type V1Plugin } from './cluster/options.js';
 export type { PeerMemory } from './cluster/peers/peer-memory.js';

@@ -223,9 +223,10 @@ describe('schemas', () => {
     expect(b.stats().handlersFailed ?? 0).toBe(0);
     answer = 'one';
     expect(await a.request(b.id, raw, 7)).toBe('one');
-    await expect(a.request(b.id, checked, 7)).rejects.toEqual(code('ERR_INVALID_DATA', 'string is no number'));
+    const invalid = (why: string) => `request 301 to ${b.id}: the response does not match the caller's schema: ${why}`;
+    await expect(a.request(b.id, checked, 7)).rejects.toEqual(code('ERR_INVALID_DATA', invalid('string is no number')));
     const mine = defineRequest(301, { response: broken });
-    await expect(a.request(b.id, mine, 7)).rejects.toEqual(code('ERR_INVALID_DATA', 'the schema is broken'));
+    await expect(a.request(b.id, mine, 7)).rejects.toEqual(code('ERR_INVALID_DATA', invalid('the schema is broken')));
   });
 });
 

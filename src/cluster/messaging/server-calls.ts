@@ -1,0 +1,26 @@
+/** What a server adds to the application's requests. A page does not load it. */
+import type { Clock } from '../../base/clock.js';
+import { isMemberId, type MemberId } from '../../base/member-id.js';
+import type { Member } from '../events.js';
+import { nameCall } from './call-errors.js';
+import { CallCounter, type RequestName } from './call-stats.js';
+
+interface Owner {
+  readonly options: { readonly clock: Clock };
+  member(id: MemberId): Member | undefined;
+}
+
+export class ServerCalls {
+  readonly counter: CallCounter;
+
+  constructor(private readonly shell: Owner) {
+    this.counter = new CallCounter(shell.options.clock);
+  }
+
+  /** Counts a failed call of `cluster.request`. @returns the error for the application. */
+  failed(error: unknown, request: RequestName, to: Member | MemberId): unknown {
+    this.counter.failed(request, error);
+    const given = typeof to === 'string' ? { id: to.toLowerCase() } : to;
+    return nameCall(error, request, isMemberId(given?.id) ? (this.shell.member(given.id) ?? given) : undefined);
+  }
+}
