@@ -1,8 +1,8 @@
 /** A temporary `RequestError` between today's version and earlier releases. Its code and message always arrive. */
 import { expect, onTestFinished, test } from 'vitest';
-import { bothWays, describeReleases, is02, SINCE_0_2, SINCE_0_4, type Version } from './versions.js';
+import { bothWays, describeReleases, is02, isSince07, SINCE_0_2, SINCE_0_4, type Version } from './versions.js';
 
-const ERROR = { name: 'RequestError', code: 'busy', message: 'try later', temporary: false };
+const ERROR = { name: 'RequestError', code: 'busy', message: 'try later' };
 
 async function start(version: Version) {
   const transport = version['./transport/socket'].socketTransport({ bind: '127.0.0.1:0' });
@@ -37,8 +37,7 @@ await describeReleases(
       const [served, ask] = [own['.'].defineRequest<null, null>('ask'), other['.'].defineRequest<null, null>('ask')];
       const { server, member, client, leaf, fail } = await setUp(own, other, served);
       // Errors of 0.2.0 have no flag.
-      const { temporary: _flag, ...withoutFlag } = ERROR;
-      const expected = is02(other) ? withoutFlag : ERROR;
+      const expected = is02(other) ? ERROR : { ...ERROR, temporary: isSince07(released) };
       server.handle(served, fail);
       await expect(member.request(server.id, ask, null)).rejects.toMatchObject(expected);
       await expect(other['./group'].createGroup(member).requestAny(ask, null)).rejects.toMatchObject(expected);
@@ -69,7 +68,7 @@ await describeReleases(
       ]) {
         const reader = stream.getReader();
         expect((await reader.read()).value).toBe(1);
-        await expect(reader.read()).rejects.toMatchObject(ERROR);
+        await expect(reader.read()).rejects.toMatchObject({ ...ERROR, temporary: isSince07(released) });
       }
     });
   },
