@@ -77,10 +77,11 @@ export class FirstJoin {
     deadline: Deadline = {},
   ): Promise<T> {
     const encoded = this.owner.encode(data);
-    return this.#hold(encoded.length, (rest) => run(decodeValue(encoded, this.owner.options) as Data, rest), deadline);
+    return this.hold(encoded.length, (rest) => run(decodeValue(encoded, this.owner.options) as Data, rest), deadline);
   }
 
-  #hold<T>(
+  /** As {@link defer}, for a call whose data is already encoded. */
+  hold<T>(
     dataBytes: number,
     run: (rest: Deadline) => T | Promise<T>,
     { signal, timeoutMs }: Deadline = {},
@@ -130,7 +131,7 @@ export class FirstJoin {
       return owner.broadcast(input);
     }
     let hasRun = false;
-    const sent = this.#hold(input.payload.length, () => {
+    const sent = this.hold(input.payload.length, () => {
       hasRun = true;
       this.warnIfAlone('broadcast()', true);
       return owner.broadcast(input);
