@@ -187,7 +187,7 @@ test('messages published before subscribing survive an unmount', async () => {
   await until(() => expect(received).toEqual(['one', 'two']));
 });
 
-test.each(['client'])('publish of a %s sends the data of the call', async (kind) => {
+test.each(['client', 'member'])('publish of a %s sends the data of the call', async (kind) => {
   const lines = defineMessage<number[]>('chat');
   const received: number[][] = [];
   (await channels.subscribe('room')).on(lines, ({ data }) => received.push(data));
