@@ -189,7 +189,7 @@ test.for([0, 10_000])('requestAny tries it after the others refuse (waitMs: %i)'
   await h.clock.advance(1000);
   await join();
   expect(caller.member(member.id)).toBeUndefined();
-  const request = vi.spyOn(caller, 'request').mockRejectedValueOnce(new GossipError('ERR_REFUSED', 'not allowed'));
+  const request = vi.spyOn(caller, 'attempt').mockRejectedValueOnce(new GossipError('ERR_REFUSED', 'not allowed'));
   expect(await h.within(createGroup(caller, { tag: 'worker' }).requestAny(echo, 1, { waitMs }), 5000)).toBe(1);
   expect(request.mock.calls.map(([to]) => to)).toMatchObject([{ id: server.id }, { id: member.id }]);
 });

@@ -1,9 +1,10 @@
 /** Requests to a group: to all members, or to one at a time until one responds. */
 import { whenAborted } from '../../base/drive.js';
 import { GossipError, type GossipErrorCode } from '../../base/errors.js';
-import { loginGuard, settingsOf } from '../../cluster/module-host.js';
-import type { Cluster, Member, MemberId, RequestType } from '../../index.js';
+import { loginGuard, type ModuleCall, settingsOf } from '../../cluster/module-host.js';
+import type { Cluster, Member, MemberId } from '../../index.js';
 import { RequestError } from '../../messages/request-error.js';
+import type { RoutedCall } from '../routed-call.js';
 import { HungMembers } from './hung-members.js';
 import { Rotation } from './rotation.js';
 
@@ -38,8 +39,8 @@ export interface Search {
 export interface Arrivals {
   /** Whether there is one. */
   readonly isExpected: boolean;
-  /** Waits until `hasMember()` is true, none is expected, or `timeoutMs` has passed. @returns a copy of `data`. */
-  wait<Q>(data: Q, hasMember: () => boolean, options: AskOptions, search?: Search): Promise<Q>;
+  /** Waits until `hasMember()` is true, none is expected, or `timeoutMs` has passed. */
+  wait(bytes: number, hasMember: () => boolean, options: AskOptions, search?: Search): Promise<void>;
 }
 
 /** The result of a request to one member: its `response` or an `error`. */
@@ -114,32 +115,31 @@ export class GroupRequests {
     return sum;
   }
 
-  async all<Q, A>(
-    members: readonly Member[],
-    request: RequestType<Q, A>,
-    data: Q,
-    options: AskOptions,
-  ): Promise<GroupAnswer<A>[]> {
+  /** Counts each member's result. It names the errors in the results, but not the one that it throws. */
+  async all<A>(members: readonly Member[], call: ModuleCall<A>, options: AskOptions): Promise<GroupAnswer<A>[]> {
     const responses: GroupAnswer<A>[] = [];
     const checkLogin = loginGuard(this.cluster);
     await pooled(members, async (member, index) => {
       try {
         checkLogin();
-        const response = await this.cluster.request(member, request, data, options);
+        const response = await call.attempt(member, options);
+        call.succeeded();
         responses[index] = { member, response, answer: response };
       } catch (error) {
+        call.failed(error);
         const isOfMember = isOf(error, ...UNAVAILABLE, 'ERR_REFUSED', 'ERR_HANDLER', 'ERR_INVALID_DATA');
         if (!(isOfMember || error instanceof RequestError)) throw error;
-        responses[index] = { member, error };
+        responses[index] = { member, error: call.named(error, member) as GossipError };
       }
     });
     return responses;
   }
 
   /** One round: tries each member at most once. A call's last round also waits for a server that is arriving. */
-  async any<Q, A>(request: RequestType<Q, A>, data: Q, options: AskOptions, search?: Search): Promise<A> {
+  async any<A>(call: RoutedCall<A>, options: AskOptions, search?: Search): Promise<A> {
     const tried = new Set(search?.refused);
     let failure: GossipError | undefined;
+    let failedAt: Member | undefined;
     const checkLogin = loginGuard(this.cluster);
     let hasWaited = false;
     for (;;) {
@@ -148,24 +148,28 @@ export class GroupRequests {
       const isLastRound = !search || search.isOver() || failure?.code === 'ERR_REFUSED';
       if (!member && !hasWaited && isLastRound && this.arrivals.isExpected) {
         const hasMember = () => [...this.members.keys()].some((id) => id !== this.cluster.id && !tried.has(id));
-        data = await this.arrivals.wait(data, hasMember, options, search);
+        call.member = undefined;
+        await this.arrivals.wait(call.payload.length, hasMember, options, search);
         hasWaited = true;
         continue;
       }
       const isLate = failure && !hasWaited && search?.isRepeated && search.isOver();
-      if (!member || isLate) throw this.#noneTookIt(failure, options);
+      if (!member || isLate) {
+        call.member = failedAt;
+        throw this.#noneTookIt(failure, options);
+      }
+      call.member = member;
       checkLogin();
       if (failure || hasWaited || search?.isRepeated) this.again++;
       tried.add(member.id);
       try {
-        return await this.#request(member, request, data, options);
+        return await this.#request(member, call, options);
       } catch (error) {
         if (!isOf(error, ...UNAVAILABLE, 'ERR_REFUSED')) throw error;
-        if (search && error.code === 'ERR_REFUSED') {
-          search.refused.add(member.id);
-          // The other members are still worth waiting for.
-          failure ??= error;
-        } else failure = error;
+        const isRefused = search && error.code === 'ERR_REFUSED';
+        if (isRefused) search.refused.add(member.id);
+        // After a refusal, the other members are still worth waiting for.
+        if (!isRefused || !failure) [failure, failedAt] = [error, member];
       }
     }
   }
@@ -180,7 +184,7 @@ export class GroupRequests {
   }
 
   /** Sends a request to a member, and cancels it if the member leaves the group. */
-  async #request<Q, A>(member: Member, request: RequestType<Q, A>, data: Q, options: AskOptions): Promise<A> {
+  async #request<A>(member: Member, call: ModuleCall<A>, options: AskOptions): Promise<A> {
     const { signal } = options;
     const attempt = new AbortController();
     let why: GossipError | undefined;
@@ -194,7 +198,7 @@ export class GroupRequests {
     const pending = this.#pending.get(member.id) ?? new Set();
     this.#pending.set(member.id, pending.add(giveUp));
     try {
-      const response = await this.cluster.request(member, request, data, { ...options, signal: attempt.signal });
+      const response = await call.attempt(member, { ...options, signal: attempt.signal });
       this.#hung.forget(member.id);
       return response;
     } catch (error) {

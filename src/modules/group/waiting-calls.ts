@@ -2,6 +2,7 @@
 import { sleep } from '../../base/deadline.js';
 import { abortError, GossipError, memberClosed } from '../../base/errors.js';
 import { loginGuard, type ModuleHost, settingsOf } from '../../cluster/module-host.js';
+import type { RoutedCall } from '../routed-call.js';
 import { type Arrivals, type AskOptions, isOf, type Search, UNAVAILABLE } from './requests.js';
 
 /** The pause doubles within these bounds. A new member ends it early. Source: the same as for a ring. */
@@ -24,54 +25,52 @@ export class WaitingCalls implements Arrivals {
     return this.tag !== undefined && this.host.arrivingServers(this.tag).length > 0;
   }
 
-  async wait<Q>(data: Q, hasMember: () => boolean, { signal, timeoutMs }: AskOptions, search?: Search): Promise<Q> {
-    const { host } = this;
-    const { cluster, clock } = host;
+  async wait(
+    bytes: number,
+    hasMember: () => boolean,
+    { signal, timeoutMs }: AskOptions,
+    search?: Search,
+  ): Promise<void> {
+    const { cluster, clock } = this.host;
     const untilMs = clock.now() + (timeoutMs ?? settingsOf(cluster).requestTimeoutMs);
-    const encoded = host.encode(data);
     this.#check(signal);
     const isCounted = search?.isRepeated;
-    if (!isCounted) this.#reserve(encoded.length);
+    if (!isCounted) this.#reserve(bytes);
     try {
       while (this.isExpected && !hasMember() && clock.now() < untilMs)
         await this.#pause(Math.min(PAUSE_MS_MAX, untilMs - clock.now()), signal);
     } finally {
-      if (!isCounted) this.#release(encoded.length);
+      if (!isCounted) this.#release(bytes);
     }
-    return host.decode(encoded) as Q;
   }
 
-  /**
-   * Runs rounds until one succeeds, fails for good, or ends after `waitMs`.
-   * @param round - after the first, it gets a copy of `data`, which the caller may have changed.
-   */
+  /** Runs rounds until one succeeds, fails for good, or ends after `waitMs`. */
   async run<A>(
-    data: unknown,
-    round: (data: unknown, search: Search) => Promise<A>,
+    call: RoutedCall<A>,
+    round: (search: Search) => Promise<A>,
     waitMs: number,
     signal: AbortSignal | undefined,
   ): Promise<A> {
-    const { host } = this;
-    const { cluster, clock } = host;
+    const { cluster, clock } = this.host;
     const untilMs = clock.now() + waitMs;
     const search: Search = { refused: new Set(), isRepeated: false, isOver: () => clock.now() >= untilMs };
-    const encoded = host.encode(data);
     const checkLogin = loginGuard(cluster);
     try {
       for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX)) {
         try {
-          return await round(search.isRepeated ? host.decode(encoded) : data, search);
+          return await round(search);
         } catch (error) {
           if (!isOf(error, ...UNAVAILABLE) || search.isOver()) throw error;
         }
+        call.member = undefined;
         this.#check(signal);
-        if (!search.isRepeated) this.#reserve(encoded.length);
+        if (!search.isRepeated) this.#reserve(call.payload.length);
         search.isRepeated = true;
         await this.#pause(Math.min(pauseMs, untilMs - clock.now()), signal);
         checkLogin();
       }
     } finally {
-      if (search.isRepeated) this.#release(encoded.length);
+      if (search.isRepeated) this.#release(call.payload.length);
     }
   }
 

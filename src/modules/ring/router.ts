@@ -1,11 +1,11 @@
 /** Sends a request to the owner of a slot, and again to the current owner for as long as it certainly has not run. */
 import { sleep } from '../../base/deadline.js';
 import { abortError, GossipError } from '../../base/errors.js';
-import { type Encoded, loginGuard, type ModuleHost, settingsOf } from '../../cluster/module-host.js';
+import { loginGuard, type ModuleHost, settingsOf } from '../../cluster/module-host.js';
 import { RequestError } from '../../index.js';
-import { NAMED } from '../../messages/message-types.js';
 import { FirstConnection } from '../first-connection.js';
 import type { CounterOf, GaugeOf } from '../metrics.js';
+import type { RoutedCall } from '../routed-call.js';
 import type { Owners } from './owners.js';
 import type { RingPeers } from './peers.js';
 import type { RingWire } from './wire.js';
@@ -34,27 +34,19 @@ export class RingRouter {
   }
 
   /** @returns the encoded response. */
-  async request(
-    slot: number,
-    { messageType, payload }: Encoded,
-    timeoutMs: number,
-    signal?: AbortSignal,
-  ): Promise<Uint8Array> {
+  async request(slot: number, call: RoutedCall<unknown>, timeoutMs: number, signal?: AbortSignal): Promise<Uint8Array> {
     if (this.pending >= settingsOf(this.host.cluster).limits.pendingRequestsMax)
       throw new GossipError('ERR_OVERLOADED', 'too many ring requests are in flight (limits.pendingRequestsMax)');
-    const { tracer } = settingsOf(this.host.cluster);
-    const context = messageType === NAMED ? tracer.inject?.() : undefined;
-    const request = (to: string) => ({ messageType, payload: tracer.addContext?.(to, payload, context) ?? payload });
     this.pending++;
     try {
       if (this.host.isNewLeaf) {
-        const route = (_: null, restMs: number) => this.#route(slot, request, restMs, signal);
+        const route = (_: null, restMs: number) => this.#route(slot, call, restMs, signal);
         return await this.#firstConnection.defer(null, route, timeoutMs, signal);
       }
       const { firstJoin } = this.host;
-      if (!firstJoin?.isRunning) return await this.#route(slot, request, timeoutMs, signal);
+      if (!firstJoin?.isRunning) return await this.#route(slot, call, timeoutMs, signal);
       // The owners are not known yet.
-      return await firstJoin.defer(null, (_, rest) => this.#route(slot, request, rest.timeoutMs ?? timeoutMs, signal), {
+      return await firstJoin.defer(null, (_, rest) => this.#route(slot, call, rest.timeoutMs ?? timeoutMs, signal), {
         timeoutMs,
         signal,
       });
@@ -74,14 +66,10 @@ export class RingRouter {
     this.wake();
   }
 
-  async #route(
-    slot: number,
-    requestFor: (to: string) => Encoded,
-    timeoutMs: number,
-    signal?: AbortSignal,
-  ): Promise<Uint8Array> {
+  async #route(slot: number, call: RoutedCall<unknown>, timeoutMs: number, signal?: AbortSignal): Promise<Uint8Array> {
     const { host, peers, wire } = this;
     const { cluster, clock } = host;
+    const { tracer } = settingsOf(cluster);
     const deadlineMs = clock.now() + timeoutMs;
     const checkLogin = loginGuard(cluster);
     let missing: GossipError | undefined;
@@ -93,13 +81,15 @@ export class RingRouter {
         await this.#sleep(deadlineMs - clock.now(), signal, peers.greet(owner.id));
         owner = this.owners.of(slot);
       }
+      call.member = owner;
       if (this.#isClosed) throw new GossipError('ERR_CLOSED', 'this ring is closed');
       if (signal?.aborted) throw abortError(signal);
       checkLogin();
       if (!owner && attempt === 0 && !host.arrivingServers(this.tag).length) throw this.#noOwner();
       const mode = owner && modeOf(owner.id);
       if (owner && mode && clock.now() < deadlineMs) {
-        const request = requestFor(owner.id);
+        const payload = tracer.addContext?.(owner.id, call.payload, call.context) ?? call.payload;
+        const request = { messageType: call.request.type, payload };
         const wrapped = mode === 'open' ? wire.wrap('call', slot, request) : request;
         try {
           const sent = wire.send(owner.id, wrapped, Math.ceil(deadlineMs - clock.now()), signal);
@@ -120,6 +110,8 @@ export class RingRouter {
       const current = this.owners.of(slot);
       const pauseMs = current?.id === owner?.id ? Math.min(PAUSE_MS_MIN * 2 ** attempt, PAUSE_MS_MAX) : 0;
       if (clock.now() + pauseMs >= deadlineMs) {
+        // `missing` is about the member that was asked.
+        if (!current || !missing) call.member = current;
         if (!current) throw this.#noOwner();
         const why = `the owner ${current.id} is unreachable, or does not consider itself the owner`;
         throw missing ?? new GossipError('ERR_TIMEOUT', `the request did not run within ${timeoutMs} ms: ${why}`);
