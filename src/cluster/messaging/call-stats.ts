@@ -132,6 +132,17 @@ export class CallCounter {
     });
   }
 
+  /** The rows whose latest failure, within a minute, is one that {@link missing} explains. */
+  unserved(nowMs: number): string[] {
+    const missing = new Set(this.missing(nowMs).map(idOf));
+    return [...this.#rows.values()].flatMap(({ request, recent }) => {
+      const last = recent.at(-1);
+      return last?.target && isMiss(last.code) && missing.has(idOf(last.target)) && nowMs - last.atMs <= WINDOW_MS
+        ? request
+        : [];
+    });
+  }
+
   #row(request: RequestName): Row {
     const key = keyOf(request);
     return this.#rows.get(key) ?? this.#add(this.#rows.size < NAMES_MAX ? key : OTHER);
