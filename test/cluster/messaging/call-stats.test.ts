@@ -5,6 +5,7 @@ import { ModuleCall } from '../../../src/cluster/module-host.js';
 import { type Cluster, defineRequest, GossipError, RequestError, type Schema } from '../../../src/index.js';
 import { moduleRequest } from '../../../src/modules/wire-types.js';
 import { createTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { Harness, recorder } from '../../support/cluster-harness.js';
 
 const save = defineRequest<unknown, unknown>('save');
 const number: Schema<number> = {
@@ -153,6 +154,23 @@ describe('the error of a request', () => {
     const [a, b] = await two();
     const error = await failure(a.request(b.id, save, null, { signal: AbortSignal.abort('why') }));
     expect(error).toMatchObject({ code: 'ERR_ABORTED', cause: 'why' });
+  });
+
+  test('does not reach a leaf through its handler', async () => {
+    const h = new Harness();
+    const [gateway, worker] = await h.pair({ logger: recorder() }, { metadata: { name: 'secret' } });
+    const order = defineRequest('order');
+    gateway.handle(order, () => gateway.request(worker.id, save, null));
+    const leaf = await h.leafAt(gateway, { expose: [order] });
+    const errors = await h.within(
+      Promise.all([gateway, worker].map(({ id }) => failure(leaf.request(id, order, null)))),
+      1000,
+    );
+    expect(errors.map(({ message }) => message)).toEqual([
+      `${gateway.id} failed to handle the request; see its log`,
+      `${worker.id} has no handler for this type`,
+    ]);
+    expect(leaf.callStats()).toEqual([]);
   });
 
   test('leaves a RequestError as it was thrown', async () => {
