@@ -3,7 +3,7 @@ import type { Routed } from '../cluster/module-host.js';
 import type { MessageType, RequestType } from '../index.js';
 import { TYPES } from '../messages/message-types.js';
 
-type Name = Exclude<keyof typeof TYPES, 'gateway' | 'ring' | 'channelBytes' | 'streamRead'>;
+type Name = Exclude<keyof typeof TYPES, 'cancel' | 'gateway' | 'ring' | 'channelBytes' | 'streamRead'>;
 
 export function moduleMessage<T>(name: Name): Routed<MessageType<T>> {
   const { type, nameField } = TYPES[name];

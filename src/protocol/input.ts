@@ -66,7 +66,15 @@ export type Input =
   | ({ type: 'broadcast'; tag: string; reliable: boolean; ref?: number } & Outgoing)
   /** `reliable: undefined` uses a stream if the receiver supports one, and best effort otherwise. */
   | ({ type: 'send'; to: MemberId; reliable: boolean | undefined; ref: number } & Outgoing)
-  | ({ type: 'request'; to: MemberId; timeoutMs: number; ref: number; hasSignal?: boolean } & Outgoing)
+  /** `isCancellable`: if it ends without a response, a full member tells the receiver. */
+  | ({
+      type: 'request';
+      to: MemberId;
+      timeoutMs: number;
+      ref: number;
+      hasSignal?: boolean;
+      isCancellable?: boolean | undefined;
+    } & Outgoing)
   | { type: 'cancel'; ref: number }
   /** The handlers of messages and requests from streams were called. */
   | { type: 'consumed'; credits: readonly Credit[] }

@@ -52,6 +52,12 @@ export class Deadline {
     this.#reject?.(why);
   }
 
+  /** Aborts only the signal. The request goes on until its handler returns. */
+  abortSignal(why: GossipError): void {
+    this.#controller ??= new AbortController();
+    this.#controller.abort(this.reason ?? why);
+  }
+
   end(): void {
     this.#cancelTimer?.();
   }

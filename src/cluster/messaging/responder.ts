@@ -19,13 +19,14 @@ import { decodeValue } from '../../wire/env.js';
 import type { ReplyStatus } from '../../wire/packet.js';
 import type { Member } from '../events.js';
 import type { ResolvedClusterOptions } from '../options.js';
+import type { Cancellations } from './cancellations.js';
 import { Definitions } from './definitions.js';
 import { Deadline, type IncomingRequest, LazyRequest } from './incoming-request.js';
 
 /**
  * Handles one request and returns the response. `signal` aborts when the response would be too late:
- * after the `requestTimeoutMs` of this member, or when this member closes. It does not abort when
- * the caller gives up.
+ * after the `requestTimeoutMs` of this member, or when this member closes. If the request is defined with
+ * `cancellable: true`, it also aborts when the calling server gives up, leaves or is declared dead.
  */
 export type RequestHandler<Q, A, From = Member> = (request: {
   data: Q;
@@ -37,6 +38,8 @@ interface ResponderOwner {
   readonly logger: Logger;
   readonly handlers: RunningHandlers;
   readonly self: Member;
+  /** Absent at a leaf. */
+  readonly calls: { readonly cancellations: Cancellations } | undefined;
   input(input: Input): void;
   encode(data: unknown): Uint8Array;
   failed(error: unknown, type: TypeKey): void;
@@ -46,6 +49,7 @@ interface ResponderOwner {
 
 interface Entry {
   readonly schema: Schema | undefined;
+  readonly cancellable: boolean | undefined;
   readonly handler: (request: IncomingRequest) => unknown;
   /** The deadline of a request, in place of `requestTimeoutMs`. */
   readonly timeoutMs: ((data: unknown) => number) | undefined;
@@ -93,14 +97,14 @@ export class Responder {
     handler: RequestHandler<never, unknown>,
     timeoutMs?: Entry['timeoutMs'],
   ): () => void {
-    const { schema } = request;
+    const { schema, cancellable } = request;
     const type = keyOf(request);
     checkType(request.type, 0);
     checkKind('handler', handler, 'function');
     if (this.#handlers.has(type)) {
       throw new GossipError('ERR_OPTION', `request type ${type} already has a handler`);
     }
-    const entry: Entry = { schema, handler: handler as Entry['handler'], timeoutMs };
+    const entry: Entry = { schema, cancellable, handler: handler as Entry['handler'], timeoutMs };
     this.#handlers.set(type, entry);
     this.definitions.use(request, 0);
     return () => {
@@ -215,7 +219,8 @@ export class Responder {
       if (deadline.reason) throw deadline.reason;
       refused = this.#handlers.get(type) === entry ? '' : 'requestsWithoutHandler';
       if (refused) throw new Error('the handler was removed');
-      const handle = () => entry.handler(new LazyRequest(data, from, deadline));
+      const start = () => entry.handler(new LazyRequest(data, from, deadline));
+      const handle = (entry.cancellable && owner.calls?.cancellations.wrap(exchange, deadline, start)) || start;
       const check = (result: unknown) => {
         if (!deadline.reason) owner.encode(result);
         return result;
@@ -227,7 +232,7 @@ export class Responder {
         pending = Promise.resolve(response);
         response = await inTime(pending);
       }
-      // The handler may have closed this member.
+      // The handler may have closed this member, or given up because its caller has gone.
       if (deadline.reason) throw deadline.reason;
       payload = owner.encode(response);
     } catch (error) {
@@ -235,7 +240,9 @@ export class Responder {
       status = refused === 'requestsWithoutHandler' ? 'no-handler' : 'failed';
       // `leave()` gives an aborted handler time to save.
       if (pending && ofApplication && this.#onIdle && deadline.isSignaled) owner.handlers.add(pending);
-      if (error === deadline.reason && deadline.reason?.code === 'ERR_CLOSED') status = 'unreachable';
+      // This member closes, or the caller has gone.
+      if (deadline.reason && error === deadline.reason && deadline.reason.code !== 'ERR_TIMEOUT')
+        status = 'unreachable';
       else if (refused) owner.invalid(refused, type, error, `type ${type} from ${from.id}`);
       else if (error instanceof RequestError) payload = encodeFailure(error, options);
       else owner.failed(error, type);

@@ -91,6 +91,22 @@ test.each([0, 5])('a request aborted after %i microtasks is never sent', async (
   expect(a.stats().requestsPending).toBe(0);
 });
 
+test('a cancellable request takes it, and is cancelled', async () => {
+  const { a, b } = await pair();
+  const report = defineRequest<null, null>('report', { cancellable: true });
+  const signals: AbortSignal[] = [];
+  b.handle(report, ({ signal }) => new Promise(() => signals.push(signal)));
+  let calls = 0;
+  await whenShort(a, () => {
+    calls++;
+    a.request(b.id, report, null, { timeoutMs: 300 }).catch(() => {});
+  });
+  await vi.waitFor(
+    () => expect(signals.map(({ reason }) => reason?.code)).toEqual(Array(calls).fill('ERR_ABORTED')),
+    5000,
+  );
+});
+
 test('no later request overtakes one with a signal', async () => {
   const { a, b } = await pair();
   const next = defineRequest<null, number>('next');

@@ -275,6 +275,22 @@ export function clusterContract({ test, assert }: TestApi, kind: ClusterKind): v
     assert.equal(b.stats().handlersFailed, 1);
   });
 
+  within("an abort reaches a cancellable request's handler", async ({ together }) => {
+    const [a, b] = (await together(2)) as [Cluster, Cluster];
+    const report = defineRequest<null, null>('report', { cancellable: true });
+    const user = new AbortController();
+    const reason = new Promise<GossipError>((resolve) =>
+      b.handle(report, async ({ signal }) => {
+        user.abort();
+        await new Promise((aborted) => signal.addEventListener('abort', aborted));
+        resolve(signal.reason);
+        return null;
+      }),
+    );
+    assert.equal(await a.request(b.id, report, null, { signal: user.signal }).catch(({ code }) => code), 'ERR_ABORTED');
+    assert.equal((await reason).code, 'ERR_ABORTED');
+  });
+
   within('a leave is reported at once, and stops the member', async ({ together, until }) => {
     const [a, b, c] = (await together(3)) as [Cluster, Cluster, Cluster];
     a.handle(sum, () => new Promise<number>(() => {}));
