@@ -10,6 +10,7 @@ import { adminHello } from '../cluster/serve-admin.js';
 import type { Cluster, Transport } from '../index.js';
 import type { Registration } from './backend.js';
 import { type BackendConnection, CALL_MS } from './connection.js';
+import { isRelayAddress } from './relay.js';
 
 /** The seed that stands for all registered members. */
 export const BACKEND_SEED = 'backend://members';
@@ -58,6 +59,8 @@ export class Discovery {
   #cluster: Cluster | undefined;
   /** The entries at the latest renewal that succeeded. */
   #entries: readonly Registration[] | undefined;
+  /** The members on the relay that this one had met before it read those entries. */
+  #met = new Set<string>();
   #failure: GossipError | undefined;
   #missing = new Map<string, Missing>();
   #onRenewed = () => {};
@@ -85,7 +88,9 @@ export class Discovery {
   async list(): Promise<readonly Registration[]> {
     await this.#firstRenewal;
     if (!this.#entries) throw this.#failure;
-    return this.#entries;
+    // These have registered since. During an outage, their absence would mean that they have ended.
+    const newer = this.#cluster ? onRelay(this.#cluster).filter(({ id }) => !this.#met.has(id)) : [];
+    return [...this.#entries, ...newer];
   }
 
   /** Removes the entry, and closes the connection. */
@@ -115,7 +120,9 @@ export class Discovery {
         const isLate = this.#failure !== undefined && !this.#entries;
         // An outage may have removed the entries of members with data. They reconnect within the timeout of a call.
         if (isLate && cluster.status === 'connecting') await sleep(connection.clock, RENEW_MS, { signals: [closed] });
+        const met = new Set(onRelay(cluster).map(({ id }) => id));
         const entries = await connection.use((database) => database.registered());
+        this.#met = met;
         this.#entries = [entryOf(cluster), ...entries.filter(({ id }) => id !== cluster.id)];
         this.#findMissing(cluster, entries);
         // Joins have failed with the connection, and the seed's own retry may be seconds away. It also follows if this
@@ -194,6 +201,13 @@ function statsOf(connection: BackendConnection): Record<string, number> {
 
 function entryOf({ id, address }: Cluster): Registration {
   return { id, address };
+}
+
+function onRelay(cluster: Cluster): Registration[] {
+  const servers = cluster
+    .members()
+    .filter(({ address, state, via }) => !via && state !== 'leaving' && isRelayAddress(address));
+  return servers.map(({ id, address }) => ({ id, address }));
 }
 
 function isMember(cluster: Cluster, id: string): boolean {

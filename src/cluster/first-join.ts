@@ -10,8 +10,10 @@ import type { MemberId } from '../base/member-id.js';
 import { isModuleType } from '../messages/message-types.js';
 import type { Input } from '../protocol/input.js';
 import type { Machine } from '../protocol/machine.js';
+import type { Core } from '../protocol/member.js';
 import { isActive } from '../protocol/membership/row.js';
 import { decodeValue } from '../wire/env.js';
+import { CutOffWarning } from './cut-off-warning.js';
 import type { ResolvedClusterOptions } from './options.js';
 
 type Broadcast = Extract<Input, { type: 'broadcast' }>;
@@ -41,12 +43,17 @@ export class FirstJoin {
   readonly #calls = new Set<() => void>();
   readonly #listeners: (() => void)[] = [];
   readonly #warned = new Set<string>();
+  readonly #cutOff: CutOffWarning;
   #bytes = 0;
   #isOver = false;
   #cancelTimer: (() => void) | undefined;
 
   constructor(private readonly owner: Owner) {
-    owner.closing.addEventListener('abort', () => this.#end());
+    this.#cutOff = new CutOffWarning(owner.core as Core, owner.logger);
+    owner.closing.addEventListener('abort', () => {
+      this.#end();
+      this.#cutOff.check();
+    });
   }
 
   /** Whether calls wait now. */
@@ -147,7 +154,10 @@ export class FirstJoin {
    */
   warnIfAlone(call: string, hasWaited = false): void {
     const { core, logger, status } = this.owner;
-    if (!hasWaited && status.connection !== 'connecting') return;
+    if (!hasWaited && status.connection !== 'connecting') {
+      this.#cutOff.sent();
+      return;
+    }
     for (const row of core.members.all()) if (row !== core.self && isActive(row)) return;
     core.count('callsReachedNobody');
     if (this.#warned.has(call)) return;
@@ -156,6 +166,7 @@ export class FirstJoin {
   }
 
   perform({ type }: { readonly type: string }): void {
+    if (type === 'lookup') this.#cutOff.check();
     // Not in the middle of the core's effects.
     if (type === 'first-join-ended') void Promise.resolve().then(() => this.#end());
   }

@@ -84,8 +84,11 @@ export type PartEffect =
   | { type: 'turn' }
   /** There is capacity again, so callers that await `broadcast()` may continue. */
   | { type: 'room' }
-  /** Broadcasts from this origin (at a leaf, from any origin) were missed and cannot be recovered. */
-  | { type: 'missed'; origin: MemberId | undefined };
+  /**
+   * Broadcasts from this origin, or without one from any, were missed and cannot be recovered. `row`: the origin, which
+   * may have been removed from the table.
+   */
+  | { type: 'missed'; origin: MemberId | undefined; row?: Readonly<MemberRecord> | undefined };
 
 /** How a packet arrived. */
 export interface PacketSource {

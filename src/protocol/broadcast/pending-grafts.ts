@@ -53,6 +53,7 @@ interface PendingGraft extends MessageName {
   requested: MemberId[];
   /** A peer no longer has it. */
   isRefused: boolean;
+  readonly mayBeCached: boolean;
   readonly sinceMs: number;
   /** When we last asked, and when we last saw that the message may still come. */
   requestedMs: number;
@@ -99,8 +100,9 @@ export class PendingGrafts {
   /**
    * A peer has a message that we lack.
    * @param isBlocking - a later message has arrived and waits for it.
+   * @param mayBeCached - if this peer refuses it, one that is not our neighbor yet may still have it.
    */
-  add({ origin, messageId }: MessageName, source: MemberId, isBlocking = false): void {
+  add({ origin, messageId }: MessageName, source: MemberId, isBlocking = false, mayBeCached = false): void {
     const key = `${origin}${messageId}`;
     const { nowMs, timing } = this.context;
     const isUrgent = isBlocking || nowMs - this.#brokenMs < HURRY_MS;
@@ -114,7 +116,15 @@ export class PendingGrafts {
     } else if (this.#pending.size >= PENDING_MAX && !isBlocking) this.context.drop('missingOverLimit', source);
     else {
       const times = { sinceMs: nowMs, requestedMs: nowMs, hopeMs: nowMs, dueMs };
-      this.#pending.set(key, { origin, messageId, sources: [source], requested: [], isRefused: false, ...times });
+      this.#pending.set(key, {
+        origin,
+        messageId,
+        sources: [source],
+        requested: [],
+        isRefused: false,
+        mayBeCached,
+        ...times,
+      });
       this.#arm(dueMs);
     }
   }
@@ -206,8 +216,9 @@ export class PendingGrafts {
       return true;
     }
     const isBlocking = this.tree.blocks(origin);
+    const hasNoSource = requested.length === 0 && !pending.mayBeCached;
     // An unknown origin's record may still be in flight, and we need it to report a loss.
-    const isHopeless = pending.isRefused && (requested.length === 0 || isBlocking) && members.get(origin) !== undefined;
+    const isHopeless = pending.isRefused && (hasNoSource || isBlocking) && members.get(origin) !== undefined;
     const timeoutMs = isHopeless ? timing.probeTimeoutMs : isBlocking || pending.isRefused ? BLOCKING_MS : AGE_MS;
     // A live peer sends the message or refuses it, however congested its link is. Members before 0.2.0 never refuse.
     const isAwaited = requested.some((id) => {

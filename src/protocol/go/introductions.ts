@@ -73,7 +73,8 @@ export class Introductions {
     const join = joinPacket(this.context, this.context.self, address);
     this.rules.exchanges.sendRequest(address, join, (reply, error) => {
       if (reply) done(this.#met(address, reply));
-      else done(error ? joinFailure(`${address}: ${error.message}${hintFor(error)}`) : 'native');
+      else if (!error) done('native');
+      else done(Object.assign(joinFailure(`${address}: ${error.message}${hintFor(error)}`), { cause: error }));
     });
   }
 

@@ -18,6 +18,7 @@ function triangle(lost: (from: number, to: number) => boolean = () => false) {
       giveUp() {},
       findOrigin() {},
       noteSkipped() {},
+      heads: function* () {},
       overdue: () => [],
       continueAfter() {},
       ownBytes: 0,
@@ -30,7 +31,12 @@ function triangle(lost: (from: number, to: number) => boolean = () => false) {
       },
     };
     const oneHop = { audience: 1, count() {}, send() {}, takes: () => false };
-    const context = fakeContext([1, 2], { broadcasts, oneHop, pings: { expectAck: () => 0, verify() {} } });
+    const context = fakeContext([1, 2], {
+      aheadMs: () => 0,
+      broadcasts,
+      oneHop,
+      pings: { expectAck: () => 0, verify() {} },
+    });
     context.self = context.row(self);
     const tree = new Plumtree(context);
     for (const peer of [0, 1, 2]) if (peer !== self) tree.linkUp(idOf(peer));

@@ -1,9 +1,7 @@
 /** Which leaves get a gap when their gateway learns of a broadcast from before its join. */
 import { expect } from 'vitest';
 import type { MemberId } from '../../../src/base/member-id.js';
-import { Skipped } from '../../../src/protocol/broadcast/skipped.js';
 import type { Core } from '../../../src/protocol/member.js';
-import type { MemberRow } from '../../../src/protocol/membership/row.js';
 import { until, upTo, world } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
 
@@ -41,46 +39,43 @@ function start(seed: number, options: Parameters<typeof world>[2] = {}) {
   return { sim, leaf, core, addSender, learn, skippedId: core.broadcasts.sinceId - 1n };
 }
 
-test('reports only skipped broadcasts, once for each sender', 1, (seed) => {
+test('reports each later head from before the join', 1, (seed) => {
   const { core, addSender, learn, skippedId } = start(seed);
   const sender = addSender(6000);
-  expect([0n, core.broadcasts.sinceId + 1n, skippedId, skippedId + 1n].map((id) => learn(sender, id))).toEqual([
-    0, 0, 1, 1,
-  ]);
+  const ids = [0n, core.broadcasts.sinceId + 1n, 1n, 1n, skippedId, skippedId - 1n];
+  expect(ids.map((id) => learn(sender, id))).toEqual([0, 0, 1, 1, 2, 2]);
 });
 
-test('ignores a broadcast older than every neighbor', 1, (seed) => {
-  const { addSender, learn, skippedId } = start(seed);
-  const sender = addSender(6000);
-  expect([1n, skippedId].map((id) => learn(sender, id))).toEqual([0, 1]);
+test('ignores a sender that was present since the join', 1, (seed) => {
+  const { sim, addSender, learn, skippedId } = start(seed);
+  const sender = addSender(100);
+  sim.run(6000);
+  expect(learn(sender, skippedId)).toBe(0);
 });
 
-test('needs one witness that supports relay and is older than the broadcast', 1, (seed) => {
-  const { self } = start(seed).core;
-  const isReported = (...witnesses: Partial<MemberRow>[]) => {
-    const skipped = new Skipped();
-    for (const witness of witnesses) skipped.addWitness({ revision: self.revision, ...witness } as MemberRow);
-    skipped.add({ origin: self.id, messageId: 5n }, 0);
-    return skipped.take(self) !== undefined;
-  };
-  expect(isReported({ version: 4n }, { version: 6n })).toBe(true);
-  expect(isReported({ version: 4n, incarnation: 6n })).toBe(true);
-  expect(isReported({ version: 0n, incarnation: 6n })).toBe(false);
-  expect(isReported({ version: 4n, revision: 1 })).toBe(false);
+test('reports a sender that was suspect after the join', 1, (seed) => {
+  const { sim, core, addSender, learn, skippedId } = start(seed);
+  const sender = addSender(100);
+  sim.suspend(sender, 8000);
+  sim.run(15_000);
+  expect(core.members.get(sim.id(sender))?.state).toBe('alive');
+  expect(learn(sender, skippedId)).toBe(1);
 });
 
-test('ignores a sender that appeared during the join', 1, (seed) => {
-  const { addSender, learn, skippedId } = start(seed);
-  expect(learn(addSender(100), skippedId)).toBe(0);
+test('reports a sender whose record follows its head', 1, (seed) => {
+  const { sim, addSender, learn, skippedId } = start(seed);
+  sim.run(6000);
+  expect(learn(4, skippedId)).toBe(0);
+  expect(addSender(0)).toBe(4);
+  sim.run(2000);
+  expect(learn(4, 0n)).toBe(1);
 });
 
 test('ignores a sender that is a leaf', 1, (seed) => {
-  const { sim, core, learn, skippedId } = start(seed);
+  const { sim, learn, skippedId } = start(seed);
   sim.run(6000);
   const sender = sim.addLeaf({ gateways: [1] });
   sim.run(1000);
-  // As if it had started before the gateway.
-  Object.assign(core.members.get(sim.id(sender)) ?? {}, { version: core.broadcasts.sinceId });
   expect(learn(sender, skippedId)).toBe(0);
 });
 
@@ -89,22 +84,12 @@ test('does not report a hidden sender', 1, (seed) => {
   expect(learn(addSender(6000), skippedId)).toBe(0);
 });
 
-test('waits until the sender is alive', 1, (seed) => {
+test('reports a sender that has left again', 1, (seed) => {
   const { sim, addSender, learn, skippedId } = start(seed);
   const sender = addSender(6000);
-  sim.suspend(sender, 25_000);
-  sim.run(20_000);
-  expect(learn(sender, skippedId)).toBe(0);
-  sim.run(5000);
-  sim.join(sender, 1);
-  expect(learn(sender, 0n)).toBe(1);
-});
-
-test('ignores a sender that restarted after the join', 1, (seed) => {
-  const { sim, addSender, learn, skippedId } = start(seed);
-  sim.crash(4);
-  sim.restart(4);
-  expect(learn(addSender(6000), skippedId)).toBe(0);
+  sim.leave(sender);
+  sim.run(2000);
+  expect(learn(sender, skippedId)).toBe(1);
 });
 
 test('learns of a skipped broadcast from an announcement', 1, (seed) => {
@@ -115,22 +100,16 @@ test('learns of a skipped broadcast from an announcement', 1, (seed) => {
   expect(learn(sender, 0n)).toBe(1);
 });
 
-test('spares a leaf that resumed after the sender appeared', 1, (seed) => {
-  const { sim, leaf, core, addSender, learn, skippedId } = start(seed);
-  const sender = addSender(65_000);
-  sim.disconnect(leaf);
-  sim.run(5000);
-  expect(core.members.get(sim.id(leaf))?.via).toBe(core.self.id);
-  expect(learn(sender, skippedId)).toBe(0);
-});
-
-test('records at most 1,024 senders', 1, (seed) => {
-  const { core, addSender, learn, skippedId } = start(seed);
-  const [last, excess] = [addSender(6000), addSender(0)];
-  // The early broadcast's sender is the first.
-  const names = upTo(1022).map((index) => ({ origin: `other-${index}` as MemberId, messageId: skippedId }));
+test('keeps 1,024 heads, and drops no server for others', 1, (seed) => {
+  const { sim, core, addSender, learn, skippedId } = start(seed);
+  const sender = addSender(6000);
+  learn(sender, skippedId);
+  const names = upTo(2000).map((index) => ({ origin: `other-${index}` as MemberId, messageId: skippedId }));
   core.schedule(0, () => core.broadcasts.noteSkipped(names));
-  expect([learn(last, skippedId), learn(excess, skippedId)]).toEqual([1, 1]);
+  sim.run(2000);
+  const inherited = [...core.broadcasts.heads()].filter(({ origin }) => core.broadcasts.order.last(origin) === 0n);
+  expect([inherited.length, inherited.at(-1)?.origin]).toEqual([1024, 'other-1999']);
+  expect(learn(sender, skippedId)).toBe(1);
 });
 
 for (const fault of ['restarted', 'frozen']) {

@@ -274,7 +274,7 @@ describe('seeds', () => {
     };
     const contacts = { alone: known.length === 0, refusers: new Set<string>(), contact, isJoining: () => false };
     const context = fakeContext(known, { contacts });
-    const members = Object.assign(context.members, { epoch: 0, atAddress: () => [] });
+    const members = Object.assign(context.members, { epoch: 0, atAddress: () => [], hasLeft: () => false });
     const emit = (effect: { type: string }) => void effects.push(effect);
     return { context, asked, effects, contacts, seeds: new Seeds(Object.assign(context, { members, emit })) };
   }

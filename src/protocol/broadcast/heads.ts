@@ -1,0 +1,47 @@
+/**
+ * A sender's *head* is the id of its latest broadcast. This file keeps the heads that a member has not delivered, mostly
+ * because they are from before its join. It announces them like the others, so they outlast a deploy, and a server that
+ * returns finds what it lacks.
+ */
+import type { MemberId } from '../../base/member-id.js';
+import type { MessageName } from '../../wire/packet.js';
+import type { Context } from '../context.js';
+
+/** Above this the oldest head is dropped, unless its sender is a server in the table. Source: as a welcome names. */
+const SENDERS_MAX = 1024;
+
+export class Heads {
+  readonly #latest = new Map<MemberId, bigint>();
+
+  constructor(private readonly context: Pick<Context, 'members' | 'timing'> & { aheadMs(time: bigint): number }) {}
+
+  has({ origin, messageId }: MessageName): boolean {
+    return messageId <= (this.#latest.get(origin) ?? 0n);
+  }
+
+  /** @returns whether it is later than the one that we knew. */
+  add(name: MessageName): boolean {
+    if (this.has(name)) return false;
+    this.#latest.delete(name.origin);
+    this.#latest.set(name.origin, name.messageId);
+    for (const origin of this.#latest.keys()) {
+      if (this.#latest.size <= SENDERS_MAX) break;
+      const row = this.context.members.get(origin);
+      if (!row || row.via) this.#latest.delete(origin);
+    }
+    return true;
+  }
+
+  forget(origin: MemberId): void {
+    this.#latest.delete(origin);
+  }
+
+  /** The head of a sender that we do not know is passed on for as long as the table would have kept that sender. */
+  *all(): Generator<MessageName> {
+    const { context } = this;
+    for (const [origin, messageId] of this.#latest) {
+      const isCurrent = context.members.get(origin) || -context.aheadMs(messageId) < context.timing.tombstoneMs;
+      if (isCurrent) yield { origin, messageId };
+    }
+  }
+}
