@@ -1,7 +1,7 @@
-/** AES-GCM on `node:crypto` begins each encryption before it is needed. */
+/** AES-GCM on `node:crypto` begins each encryption before it is needed, and refuses a faulty runtime. */
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { assert, expect, onTestFinished, test, vi } from 'vitest';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
 
 const [OLD, NEW] = [new Uint8Array(32), new Uint8Array(16).fill(1)];
@@ -27,6 +27,22 @@ test('a new primary key replaces the prepared encryption', async () => {
 });
 
 test.each([
+  ['refuses the key', 'createCipheriv', () => assert.fail('no such algorithm'), 'no such algorithm'],
+  ['does not check the tag', 'final', () => Buffer.alloc(0), 'accepts modified packets'],
+  ['decrypts wrongly', 'final', () => assert.fail(), 'cannot decrypt'],
+] as const)('a runtime that %s is named in the error', (_, name, broken, reason) => {
+  const owner = name === 'final' ? (crypto as unknown as { Decipheriv: typeof Object }).Decipheriv.prototype : crypto;
+  const spy = vi.spyOn(owner as Record<typeof name, () => unknown>, name).mockImplementation(broken);
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    spy.mockRestore();
+    syncBuiltinESMExports();
+  });
+  const message = expect.stringMatching(`does not work on Node.js \\d.*${reason}`);
+  expect(() => aesGcm([OLD])).toThrow(expect.objectContaining({ code: 'ERR_KEY', message }));
+});
+
+test.each([
   ['Node', 1],
   ['Deno', 0],
 ])('the number of unused ciphers on %s is %i', async (runtime, unused) => {
@@ -39,6 +55,7 @@ test.each([
     syncBuiltinESMExports();
   });
   const cipher = aesGcm([OLD]);
+  createCipheriv.mockClear();
   for (let n = 0; n < 3; n++) await cipher.seal(TEXT, HEAD);
   expect(createCipheriv).toHaveBeenCalledTimes(3 + unused);
 });
