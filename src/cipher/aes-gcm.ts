@@ -2,13 +2,13 @@
  * AES-GCM: synchronous on `node:crypto` in Node and Bun, and asynchronous on WebCrypto elsewhere. This is the WebCrypto
  * version, which is several times slower. Both use the Go library's format: `[nonce 12][ciphertext][tag 16]`.
  */
-import { toGossipError } from '../base/errors.js';
+import { GossipError, toGossipError } from '../base/errors.js';
 import type { KeyedCipher } from './cipher.js';
 import { createKeyring } from './keyring.js';
 
 /**
  * Creates the AES-GCM cipher, with keys of 128, 192 or 256 bits. Chromium does not support 192-bit keys:
- * there such a key decrypts nothing, and encryption fails with `ERR_KEY`.
+ * there such a key decrypts nothing. If it is the first key, `createCluster` and encryption fail with `ERR_KEY`.
  *
  * Nonces are random, so one key is safe for 2^32 packets across the whole cluster. Members log a warning
  * when about half of that number has been used.
@@ -31,7 +31,9 @@ export function aesGcm(keys: readonly Uint8Array[]): KeyedCipher {
     keyBytes: [16, 24, 32],
     prepare: (key) => {
       let imported: Promise<CryptoKey> | undefined;
-      return () => {
+      return async () => {
+        if (!globalThis.crypto?.subtle)
+          throw new GossipError('ERR_KEY', 'aes-gcm: this runtime has no WebCrypto; use HTTPS in a page, or secretbox');
         imported ??= crypto.subtle
           .importKey('raw', owned(key), 'AES-GCM', false, ['encrypt', 'decrypt'])
           .catch((cause): never => {
@@ -50,25 +52,35 @@ export function aesGcm(keys: readonly Uint8Array[]): KeyedCipher {
     iv,
     additionalData: owned(associatedData),
   });
+  const running = new Set<Promise<unknown>>();
+  const tracked =
+    <T>(run: (input: Uint8Array, associatedData: Uint8Array) => Promise<T>): typeof run =>
+    (input, associatedData) => {
+      const call: Promise<T> = run(input, associatedData).finally(() => running.delete(call));
+      running.add(call);
+      return call;
+    };
   return {
     name: 'aes-gcm',
     overheadBytes: NONCE_BYTES + TAG_BYTES,
     // Source: NIST SP 800-38D, 8.3, for random nonces of 96 bits.
     sealsMax: 2 ** 32,
     keyring,
-    async seal(plaintext, associatedData) {
+    webCryptoState: { check: async () => entries()[0]?.prepared(), running },
+    seal: tracked(async (plaintext, associatedData) => {
       // Read before the first await, so that a later key change does not affect this call.
       const prepared = sealing();
       const iv = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
       const how = parameters(iv, associatedData);
       const input = owned(plaintext);
-      const ciphertext = await crypto.subtle.encrypt(how, await prepared(), input);
+      const key = await prepared();
+      const ciphertext = await crypto.subtle.encrypt(how, key, input);
       const sealed = new Uint8Array(NONCE_BYTES + ciphertext.byteLength);
       sealed.set(iv);
       sealed.set(new Uint8Array(ciphertext), NONCE_BYTES);
       return sealed;
-    },
-    async open(sealed, associatedData) {
+    }),
+    open: tracked(async (sealed, associatedData) => {
       const input = owned(sealed);
       const how = parameters(input.subarray(0, NONCE_BYTES), associatedData);
       for (const { prepared } of entries()) {
@@ -79,7 +91,7 @@ export function aesGcm(keys: readonly Uint8Array[]): KeyedCipher {
         }
       }
       return undefined;
-    },
+    }),
   };
 }
 

@@ -27,6 +27,13 @@ export interface Cipher {
    *   modified, or is not encrypted.
    */
   open(sealed: Uint8Array, associatedData: Uint8Array): Uint8Array | undefined | Promise<Uint8Array | undefined>;
+  /** @internal Only the WebCrypto version of `aesGcm` has this. */
+  readonly webCryptoState?: {
+    /** Imports the primary key. @throws GossipError `ERR_KEY` if the runtime cannot use it. */
+    check(): Promise<unknown>;
+    /** The calls of `seal` and `open` that have not ended. A test cluster waits for them before its time moves. */
+    readonly running: ReadonlySet<Promise<unknown>>;
+  };
 }
 
 /**

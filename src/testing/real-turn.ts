@@ -9,9 +9,9 @@ interface Platform {
 }
 
 const platform = globalThis as Platform;
-/** These are taken before a test replaces them. */
+/** This is taken before a test replaces it. */
 const denoImmediate = platform.Deno && platform.process?.getBuiltinModule?.('timers')?.setImmediate;
-const timeoutSignal = AbortSignal.timeout?.bind(AbortSignal);
+const atomics = Atomics as { waitAsync?(cell: Int32Array, at: 0, value: 0, ms: number): { value: Promise<unknown> } };
 
 /** Resolves after all pending microtasks, and those that they queue. */
 export async function realTurn(): Promise<void> {
@@ -24,8 +24,8 @@ export async function realTurn(): Promise<void> {
     if (!denoImmediate) return port2.postMessage(0);
     // Deno may deliver a port's message before the microtasks have ended, so there it only keeps the process alive.
     denoImmediate(() => resolve(undefined));
-    // Mock timers can stop even that function. This one is slower.
-    timeoutSignal(0).onabort = resolve;
+    // Mock timers can stop even that function. None replace this timeout, which is slower.
+    atomics.waitAsync?.(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 0.001).value.then(resolve);
   });
   port1.close();
   port2.close();

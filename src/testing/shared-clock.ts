@@ -51,6 +51,9 @@ export class SharedTime {
   #held: { nowMs: number; epochMs: number } | undefined;
   #advancing: Promise<unknown> = Promise.resolve();
 
+  /** @param work - returns the real work that must end before `advance` moves the time. */
+  constructor(private readonly work: () => Promise<unknown>[]) {}
+
   /** Moves a date that is too early for the protocol forward by whole weeks. */
   skipEarlyDate(): void {
     const wallMs = unixMs(this.clock);
@@ -78,17 +81,25 @@ export class SharedTime {
       this.#queue.add(atMs, key);
     }
     try {
-      await realTurn();
+      await this.#settle();
       while (this.#nextMs() <= endMs) {
         held.nowMs = Math.min(endMs, Math.max(held.nowMs, Math.ceil(this.#nextMs())));
         isolate(() => this.#fire(this.#queue.take() as Scheduled));
-        await realTurn();
+        await this.#settle();
       }
       held.nowMs = endMs;
     } finally {
       this.#held = undefined;
       this.#offset = { nowMs: held.nowMs - PLATFORM_CLOCK.now(), epochMs: held.epochMs - this.#platformEpochMs() };
       for (const [key, timer] of this.#pending) this.#arm(key, timer, Math.max(0, timer.atMs - held.nowMs));
+    }
+  }
+
+  async #settle(): Promise<void> {
+    await realTurn();
+    for (let work = this.work(); work.length > 0; work = this.work()) {
+      await Promise.allSettled(work);
+      await realTurn();
     }
   }
 

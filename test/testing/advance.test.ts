@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { mock } from 'node:test';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { aesGcm } from '../../src/cipher/aes-gcm.js';
 import { createGateway } from '../../src/gateway/gateway.js';
 import { type Cluster, createCluster, defineMessage, defineRequest } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
@@ -40,6 +41,16 @@ const TIMERS = {
       toFake: ['setTimeout', 'clearTimeout', 'setImmediate', 'Date', 'performance', 'queueMicrotask'],
     }),
 };
+
+test('time stands still while WebCrypto encrypts a packet', async () => {
+  const { members, advance, clock } = await start(2, { cipher: aesGcm([new Uint8Array(24)]) });
+  const echo = defineRequest('echo');
+  members[1].handle(echo, () => clock.now());
+  const times: unknown[] = [];
+  clock.schedule(1000, async () => times.push(clock.now(), await members[0].request(members[1].id, echo, null)));
+  await advance(2000);
+  expect(times).toEqual([times[0], expect.closeTo(times[0] as number)]);
+});
 
 describe.each(Object.entries(TIMERS))('with %s timers', (_, install) => {
   test('a leader and a cron job survive a crash', async () => {
