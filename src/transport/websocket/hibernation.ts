@@ -4,7 +4,14 @@
  * by an earlier member are therefore closed, so that their peers reconnect.
  */
 import { CLOSE, closeSocket } from './connection.js';
-import { type PushedSocket, upgradeHeaders, upgradeRequired, type WebSocketAcceptor, WrappedSocket } from './pushed.js';
+import {
+  type PushedSocket,
+  unavailable,
+  upgradeHeaders,
+  upgradeRequired,
+  type WebSocketAcceptor,
+  WrappedSocket,
+} from './pushed.js';
 
 export type { WebSocketAcceptor } from './pushed.js';
 
@@ -23,7 +30,7 @@ export interface HibernationContext {
 
 /** Handlers to call from the Durable Object's methods of the same names, and from its `fetch`. */
 export interface HibernatingWebSockets {
-  /** Call this from `fetch` for the cluster's path, and return the response. */
+  /** Call this from `fetch` for the cluster's path, and return the response. A closing gateway responds with 503. */
   upgrade(request: Request): Response;
   /** Ignores sockets that `upgrade` did not create, as do the other two handlers. */
   webSocketMessage(socket: HibernatableSocket, message: string | ArrayBuffer): void;
@@ -55,6 +62,7 @@ export function hibernatingWebSockets(context: HibernationContext, acceptor: Web
   return {
     upgrade(request) {
       if (request.headers.get('upgrade')?.toLowerCase() !== 'websocket') return upgradeRequired();
+      if (acceptor.isClosing?.()) return unavailable();
       const { 0: theirs, 1: ours } = new WebSocketPair();
       context.acceptWebSocket(ours, [TAG]);
       const headers = upgradeHeaders(acceptor, request);

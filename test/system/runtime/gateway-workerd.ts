@@ -1,6 +1,6 @@
 /**
- * The documented gateway in a Durable Object, with hibernating sockets. `/` reports the object's state, and `/evict`
- * simulates an eviction.
+ * The documented gateway in a Durable Object, with hibernating sockets. `/` reports the object's state, `/evict`
+ * simulates an eviction, and `/close` closes the gateway.
  */
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
 import { type Cluster, createCluster } from '../../../src/index.js';
@@ -37,6 +37,7 @@ export class Member {
   fetch(request: Request): Response {
     const { pathname } = new URL(request.url);
     if (pathname === '/evict') this.#context.abort('evicted');
+    if (pathname === '/close') void this.#gateway?.close();
     if (pathname === '/gossip') return this.#sockets?.upgrade(request) as Response;
     return Response.json({ id: this.#cluster?.id, leaves: this.#gateway?.leaves });
   }

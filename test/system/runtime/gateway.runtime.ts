@@ -1,5 +1,7 @@
 /** Gateways in a Durable Object on hibernating sockets, with leaves in Node: the full contract, and eviction. */
+import { once } from 'node:events';
 import { afterAll, assert, describe, expect, test, vi } from 'vitest';
+import { WebSocket } from 'ws';
 import { type Cluster, createCluster, defineMessage } from '../../../src/index.js';
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
 import { gatewayContract } from '../../support/contract/gateway.js';
@@ -61,6 +63,12 @@ test('leaves on hibernating sockets communicate, leave and crash', async () => {
   await cat.close();
   await vi.waitFor(() => expect(ada.member(cat.id)?.state).not.toBe('alive'), 15_000);
   await vi.waitFor(async () => expect(await about()).toEqual({ id, leaves: 1 }), 15_000);
+});
+
+test('a closing gateway responds to handshakes with 503', async () => {
+  const url = await startGatewayInWorkerd(await freePort());
+  await fetch(url.replace(/^ws(.*)gossip$/, 'http$1close'));
+  await expect(once(new WebSocket(url), 'open')).rejects.toThrow('Unexpected server response: 503');
 });
 
 test('leaves reattach with the same ids after an eviction', async () => {
