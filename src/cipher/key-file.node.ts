@@ -6,6 +6,7 @@ import { readFileSync, statSync, unwatchFile, watchFile } from 'node:fs';
 import process from 'node:process';
 import { errorMessage, GossipError } from '../base/errors.js';
 import { checkKind, checkPath, type Kinds, readOptions } from '../base/read-options.js';
+import { unref } from '../base/unref.js';
 
 /** Options of {@link parseKeys}, {@link readKeyFile} and {@link watchKeyFile}. */
 export interface KeyFileOptions {
@@ -135,7 +136,7 @@ export function watchKeyFile(
       reported = undefined;
     } catch (error) {
       clearTimeout(retry);
-      retry = setTimeout(reload, POLL_MS).unref();
+      retry = unref(setTimeout(reload, POLL_MS));
       if (reported === errorMessage(error)) return;
       reported = errorMessage(error);
       await onError(error instanceof Error ? error : new Error(reported));
@@ -146,7 +147,7 @@ export function watchKeyFile(
   watchFile(path, { interval: POLL_MS, persistent: false }, reload).setMaxListeners?.(0);
   // `watchFile` takes its first sample asynchronously, and misses a change before that.
   const first = versionOf(path);
-  const check = setTimeout(() => !hasLoaded && versionOf(path) !== first && reload(), 2 * POLL_MS).unref();
+  const check = unref(setTimeout(() => !hasLoaded && versionOf(path) !== first && reload(), 2 * POLL_MS));
   return () => {
     stopped = true;
     clearTimeout(check);
