@@ -1,8 +1,10 @@
 /** Runs the cipher contract, and checks that the two builds of AES-GCM are compatible. */
-import { assert, describe, expect, test } from 'vitest';
+import { assert, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { aesGcm as aesGcmWeb } from '../../src/cipher/aes-gcm.js';
 import { aesGcm as aesGcmNode } from '../../src/cipher/aes-gcm.node.js';
 import { secretbox } from '../../src/cipher/secretbox.js';
+import { createCluster } from '../../src/index.js';
+import { createMemoryNetwork } from '../../src/transport/memory.js';
 import { cipherContract } from '../support/contract/cipher.js';
 import { cipherKinds } from '../support/contract/kinds.js';
 import { nodeCipherKinds } from '../support/contract/kinds.node.js';
@@ -22,6 +24,13 @@ describe('aes-gcm', () => {
     }
     expect(web.overheadBytes).toBe(node.overheadBytes);
     expect((await node.seal(text, NONE)).length).toBe(text.length + node.overheadBytes);
+  });
+
+  test('a member does not start without WebCrypto', async () => {
+    const subtle = vi.spyOn(crypto, 'subtle', 'get').mockReturnValue(undefined as never);
+    onTestFinished(() => subtle.mockRestore());
+    const started = createCluster({ transport: createMemoryNetwork().transport(), cipher: aesGcmWeb([key(32)]) });
+    await expect(started).rejects.toMatchObject({ code: 'ERR_KEY', message: expect.stringContaining('no WebCrypto') });
   });
 
   test('the Node build is synchronous', () => {

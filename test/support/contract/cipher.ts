@@ -2,6 +2,8 @@
 
 import { GossipError } from '../../../src/base/errors.js';
 import type { Cipher } from '../../../src/cipher/cipher.js';
+import { createCluster } from '../../../src/index.js';
+import { createMemoryNetwork } from '../../../src/transport/memory.js';
 import type { TestApi } from './assert.js';
 
 /** One cipher. */
@@ -137,6 +139,18 @@ export function cipherContract({ test, assert }: TestApi, kind: CipherKind): voi
       const cipher = kind.create([unusable, key(1)]);
       assert.ok(await cipher.open(await kind.create([key(1)]).seal(text, NONE), NONE));
       assert.equal(await cipher.open(await kind.create([key(2)]).seal(text, NONE), NONE), undefined);
+    });
+
+    check('a member with an unsupported key does not start', async () => {
+      const cipher = kind.create([key(5, unusableKeyBytes)]);
+      const started = createCluster({ transport: createMemoryNetwork().transport(), cipher });
+      assert.equal(
+        await started.then(
+          (member) => member.close(),
+          (error) => error.code,
+        ),
+        'ERR_KEY',
+      );
     });
   }
 
