@@ -9,6 +9,7 @@ import type { IncomingMessage, Server } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { GossipError } from '../../base/errors.js';
+import { unref } from '../../base/unref.js';
 import type { UpgradeListener } from '../http/server.node.js';
 import { acceptAfterListeners } from './upgrade-checks.node.js';
 import { hookUpgrades, type UpgradeRules } from './upgrade-hooks.node.js';
@@ -68,7 +69,7 @@ export function addRoute(
     } else if (foreignListeners(server).length === 0) {
       upgrader.notFound(request, stream, head);
     } else {
-      const timer = setTimeout(() => isHandled() || upgrader.notFound(request, stream, head), FOREIGN_MS).unref();
+      const timer = unref(setTimeout(() => isHandled() || upgrader.notFound(request, stream, head), FOREIGN_MS));
       stream.once('close', () => clearTimeout(timer));
     }
   };
