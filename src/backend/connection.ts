@@ -1,5 +1,7 @@
 /** A member's connection to its backend. It puts a timeout on each call, and reconnects after a failure. */
+
 import type { Clock } from '../base/clock.js';
+import { cutError } from '../base/cut.js';
 import { sleep, within } from '../base/deadline.js';
 import { whenAborted } from '../base/drive.js';
 import { errorMessage, GossipError, shorten } from '../base/errors.js';
@@ -128,7 +130,9 @@ export class BackendConnection implements Records, Logs {
       ended.abort(error);
       if (this.#isClosed) throw closed();
       this.#failure = this.#report(ended.signal.reason);
-      throw new GossipError('ERR_UNREACHABLE', this.#failure);
+      throw this.#working === ended.signal
+        ? cutError(this.#failure)
+        : new GossipError('ERR_UNREACHABLE', this.#failure);
     }
   }
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { plainClock } from '../../src/base/clock.js';
-import { defineMessage } from '../../src/index.js';
+import { defineMessage, defineRequest } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { createLocks } from '../../src/modules/lock/index.js';
 import { pass, withBackend } from './world.js';
@@ -158,4 +158,19 @@ test('a blocked event loop does not hide a crashed peer', async () => {
   blockedMs = 1100;
   await pass(5500);
   expect(b.member(a.id)?.state).toBe('dead');
+});
+
+test('a reset connection of the relay fails no open request', async () => {
+  const [a, b] = await Promise.all([world.start({ latencyMs: 20 }), world.start()]);
+  const slow = defineRequest<number, number>('slow');
+  b.handle(slow, ({ data }) => new Promise((resolve) => setTimeout(resolve, 500, data)));
+  await pass(5000);
+  const links = [...world.backend.links].filter(({ name }) => !name);
+  const result = a.request(b.id, slow, 1).catch(({ code }) => code);
+  // The stream polls after a second without an ack, as it does for a reconnect.
+  for (const link of links) link.isDead = true;
+  await pass(1300);
+  for (const link of links) link.reset('ECONNRESET');
+  await pass(5000);
+  expect(await result).toBe(1);
 });
