@@ -102,7 +102,7 @@ export abstract class Machine {
    * Called while our time differs from the wall clock. A leaf follows its gateway instead.
    * @param _passedMs - since the last input.
    */
-  protected followWall(_passedMs: number): void {}
+  followWall(_passedMs: number): void {}
   /**
    * Sends one packet to a member. `ref`: the application's call, which settles when the transport has accepted the
    * packet.
@@ -131,7 +131,7 @@ export abstract class Machine {
   }
 
   /**
-   * Handles one input, and runs the timers that are due.
+   * Handles one input, and runs the timers that are due. `ShortPath.handle` must mirror what precedes the routing.
    * @param nowMs - monotonic milliseconds, never less than before.
    * @param epochMs - Unix milliseconds at monotonic zero, according to the wall clock now. Default: unchanged.
    * @returns the effects, in order. The array belongs to the caller.

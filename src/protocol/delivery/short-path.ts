@@ -51,7 +51,17 @@ const ENTRIES_MAX = 64;
 interface ShortPathContext
   extends Pick<
       Machine,
-      'nowMs' | 'left' | 'timers' | 'schedule' | 'hlc' | 'mint' | 'capacity' | 'count' | 'emit' | 'takeEffects'
+      | 'nowMs'
+      | 'left'
+      | 'followWall'
+      | 'timers'
+      | 'schedule'
+      | 'hlc'
+      | 'mint'
+      | 'capacity'
+      | 'count'
+      | 'emit'
+      | 'takeEffects'
     >,
     Pick<StreamContext, 'self' | 'members' | 'streamed'> {
   readonly wall: { readonly agrees: boolean };
@@ -113,8 +123,10 @@ export class ShortPath {
     const { core } = this;
     if (this.#journal.length >= ENTRIES_MAX) this.catchUp();
     // Otherwise `Machine.handle` has more to do than routing.
-    if (nowMs < core.timers.nextMs && core.wall.agrees && !core.left) {
+    if (nowMs < core.timers.nextMs && !core.left) {
+      const passedMs = nowMs - core.nowMs;
       core.nowMs = nowMs;
+      if (!core.wall.agrees) core.followWall(passedMs);
       if (this.#take(input)) return core.takeEffects();
     }
     this.catchUp();

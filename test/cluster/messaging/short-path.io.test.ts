@@ -306,6 +306,48 @@ test('a message stays behind an earlier broadcast', async () => {
   await vi.waitFor(() => expect(got).toEqual(Array.from({ length: 20 }, (_, n) => n)));
 });
 
+test('a response stays behind the broadcast of its handler', async () => {
+  const { a, b } = await pair();
+  const set = defineRequest<number, null>('set');
+  let latest = -1;
+  a.on(note, ({ data }) => {
+    latest = data;
+  });
+  b.handle(set, ({ data }) => {
+    void b.broadcast(note, data);
+    return null;
+  });
+  const stale: number[] = [];
+  const order: string[] = [];
+  const input = a.shell.input.bind(a.shell);
+  vi.spyOn(a.shell, 'input').mockImplementation((one) => {
+    const packet = one.type === 'packet' && one.packet;
+    if (packet && (packet.type === 'relay' || (packet.type === 'stream' && packet.batch?.segments.length)))
+      order.push(packet.type);
+    return input(one);
+  });
+  for (let n = 0; n < 20; n++) {
+    await sleep(5);
+    await a.request(b.id, set, n);
+    if (latest !== n) stale.push(n);
+  }
+  expect([stale, order]).toEqual([[], Array(20).fill(['relay', 'stream']).flat()]);
+});
+
+test('it stays in use after a step of the wall clock', async () => {
+  const { a, b } = await pair();
+  const { now } = Date;
+  const date = vi.spyOn(Date, 'now').mockImplementation(() => now() + 3_600_000);
+  onTestFinished(() => date.mockRestore());
+  const { wall, hlc } = a.shell.core;
+  await vi.waitFor(() => expect(wall.agrees).toBe(false), 10_000);
+  const [{ sent }, { epochMs }, startMs] = [pathOf(a), hlc, performance.now()];
+  for (let n = 0; n < 50; n++) await sleep(5).then(() => a.request(b.id, echo, n));
+  expect(pathOf(a).sent - sent).toBeGreaterThan(25);
+  // The member's time keeps approaching the wall clock, at 5 %.
+  expect(hlc.epochMs - epochMs).toBeGreaterThan((performance.now() - startMs) * 0.03);
+});
+
 test('a burst shares packets, from its second message on', async () => {
   const { a, b, got } = await pair(sockets, { clock: { ...plainClock(() => 0) } });
   const { sent } = pathOf(a);
