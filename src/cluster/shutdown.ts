@@ -13,6 +13,8 @@ export const LEAVE_MS = 25_000;
 export const STOP_MS = 5000;
 /** The limit of each wait for something that is normally quick, but may never end. Source: guess. */
 export const BRIEF_MS = 1000;
+/** How long received broadcasts may wait for a missing one. Source: guess, several round trips through the tree. */
+const MISSING_MS = 500;
 /** The time for callbacks and modules after a long drain, and for a slow database write. Source: guesses. */
 const CLOSE_MS = 3000;
 const SAVE_MS = 2500;
@@ -67,6 +69,8 @@ export interface LeaveSteps {
   handOver?(): void;
   /** Finishes what was started during the drain. */
   drainAgain?(): Work;
+  /** If received broadcasts wait for a missing one: waits up to `ms` for it, and then delivers them behind a `gap`. */
+  awaitMissing?(ms: number): Work;
   /** Aborts the signals of the application's callbacks, and waits for those, but stays usable. */
   abort?(): Work;
   /** Starts a ring's last handlers, beside the aborted callbacks, and waits for them. */
@@ -99,7 +103,7 @@ interface Leaver {
   readonly closed: AbortSignal;
   readonly handlers: RunningHandlers;
   parts(): LeaveSteps[];
-  /** Calls the handlers of the messages that have arrived, also of those that wait for a missing broadcast. */
+  /** Calls the handlers of the messages that have arrived. */
   catchUp(): Work;
 }
 
@@ -112,6 +116,16 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
   const all = (step: (part: LeaveSteps) => Work) => parts().map((one) => (closed.aborted ? undefined : step(one)));
   const until = (atMs: number, work: Work[]) =>
     work.some(Boolean) ? sleep(clock, atMs - now(), { work: Promise.allSettled(work), signals: [closed] }) : undefined;
+  let missingMs = MISSING_MS;
+  /** Leaves half of the time to the handlers. @returns whether a broadcast was missing. */
+  function* awaitMissing(): Generator<Work, boolean> {
+    const sinceMs = now();
+    const work = all((one) => one.awaitMissing?.(Math.min(missingMs, (times.endMs - sinceMs) / 2)));
+    if (!work.some(Boolean)) return false;
+    yield Promise.allSettled(work);
+    missingMs -= now() - sinceMs;
+    return true;
+  }
 
   // 1. Drain: running work continues, and browsers move.
   let pending = 0;
@@ -122,6 +136,7 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
     const late = all((one) => one.drainAgain?.());
     yield until(times.endMs, late);
   }
+  yield* awaitMissing();
   yield until(times.endMs, [catchUp()]);
 
   // 2. Abort: signals abort, and callbacks save.
@@ -174,8 +189,14 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
   const closing = all((one) => one.finish?.(closedMs - now()));
   yield until(closedMs, closing);
   yield waitForHandlers();
-  const flushing = all((one) => one.flush?.());
-  yield until(deadline(Math.min(BRIEF_MS, timeoutMs)), flushing);
+  const flushedMs = deadline(Math.min(BRIEF_MS, timeoutMs));
+  const flush = () => all((one) => one.flush?.());
+  yield until(flushedMs, flush());
+  // Broadcasts have kept arriving since the drain.
+  if (yield* awaitMissing()) {
+    yield until(flushedMs, [catchUp()]);
+    yield until(flushedMs, flush());
+  }
   if (handlers.count > 0 && !closed.aborted)
     logger.warn('leave() abandoned handlers that were still running', { handlers: handlers.count });
 }

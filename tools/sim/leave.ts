@@ -6,9 +6,12 @@ import type { Simulation } from '../../src/testing/index.js';
 const TIMEOUT_MS = 25_000;
 /** How long a gateway waits for leaves that do not move. Source: `gateway/connections.ts`. */
 const MOVE_MS = 5000;
+/** How long received broadcasts wait for a missing one. Source: `cluster/shutdown.ts`. */
+const MISSING_MS = 500;
 
 /**
- * Waits for a member's leaves to move, then for its direct messages and the hand-off of its broadcasts, and stops it.
+ * Waits for a member's leaves to move, for missing broadcasts, and then for its direct messages and the hand-off of its
+ * broadcasts, and stops it.
  * @param done - is told whether the member has warned that broadcasts may be lost.
  */
 export function leave(sim: Simulation, index: number, done: (hasWarned: boolean) => void): void {
@@ -31,14 +34,24 @@ export function leave(sim: Simulation, index: number, done: (hasWarned: boolean)
       if (!call) member.input({ type: 'hand-off' });
       wait(() => call?.settled ?? true, untilMs, next);
     };
-    const flush = () => {
-      member.input({ type: 'release' });
-      if (!core.delivery.hasWork()) return handOff(stop);
+    const flush = (next: () => void) => {
+      if (!core.delivery.hasWork()) return handOff(next);
       const drain = member.call((ref) => ({ type: 'drain', ref }));
-      const again = () => handOff(stop);
+      const again = () => handOff(next);
       handOff(() => wait(() => drain.settled, untilMs, again));
     };
+    const isComplete = () => core.broadcasts.order.waitingBytes === 0;
+    let missingMs = MISSING_MS;
+    const catchUp = (next: () => void) => {
+      const sinceMs = sim.nowMs;
+      wait(isComplete, sinceMs + missingMs, () => {
+        missingMs -= sim.nowMs - sinceMs;
+        member.input({ type: 'release' });
+        flush(next);
+      });
+    };
     member.handOver();
-    wait(() => member.connections === 0, sim.nowMs + MOVE_MS, flush);
+    const close = () => catchUp(() => (isComplete() ? stop() : catchUp(stop)));
+    wait(() => member.connections === 0, sim.nowMs + MOVE_MS, close);
   });
 }

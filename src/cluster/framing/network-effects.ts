@@ -1,5 +1,6 @@
 /** What only full members have: responses on the same connection, new connections, name lookups, and some gauges. */
 
+import { sleep } from '../../base/deadline.js';
 import { type GossipError, toGossipError } from '../../base/errors.js';
 import { unlessFrozen } from '../../base/frozen-timers.js';
 import { afterTurn } from '../../base/turns.js';
@@ -11,6 +12,8 @@ import type { Framer } from './framer.js';
 
 /** Turns that are closer together than this end with the turn of the event loop. Source: guess, several turns. */
 const TURNS_APART_MS = 1;
+/** How often a leaving member checks whether a missing broadcast has arrived. Source: guess. */
+const MISSING_CHECK_MS = 5;
 
 /** Performs these effects for one member. */
 export function networkOf(shell: Shell): Extension {
@@ -86,10 +89,18 @@ export function networkOf(shell: Shell): Extension {
     // The application may broadcast again while the streams drain.
     return drained ? Promise.all([drained, handedOff]).then(handOff) : handedOff;
   };
+  const isMissing = () => core.broadcasts.order.waitingBytes > 0 && !shell.closed.aborted;
+  const whileMissing = async (untilMs: number) => {
+    while (isMissing() && clock.now() < untilMs) await sleep(clock, MISSING_CHECK_MS, { signals: [shell.closed] });
+  };
+  const awaitMissing = (ms: number) => {
+    if (!isMissing()) return undefined;
+    return unlessFrozen(clock, whileMissing(clock.now() + ms), ms).then(() => shell.input({ type: 'release' }));
+  };
   framer.isAlive = (address) => core.members.atAddress(address).some(({ state }) => state === 'alive');
   const stats = () => {
     const { size: keys = 0, sealed: packetsSealed = 0 } = options.cipher?.keyring ?? {};
     return { broadcastsUnsentBytes: shell.pressure?.bytes ?? 0, keys, packetsSealed };
   };
-  return { perform, flush, stats };
+  return { perform, awaitMissing, flush, stats };
 }

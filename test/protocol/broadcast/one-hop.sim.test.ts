@@ -228,11 +228,8 @@ describe('changes of way', () => {
     expect([hops(sim), total(sim, 'grafts')]).toEqual([2, grafts]);
   });
 
-  test('a leaving member reports a gap only for overdue messages', 2, (seed) => {
-    for (const [apartMs, gaps] of [
-      [2, 0],
-      [1100, 1],
-    ] as const) {
+  test('a member that stops at once delivers what waits, behind a gap', 2, (seed) => {
+    for (const apartMs of [2, 1100]) {
       const sim = warm(seed, 30, { network: { delayMs: 30 } });
       const leaver = strangers(sim)[0] as number;
       for (const one of sim.neighbours(leaver)) sim.network.link(one, leaver, { delayMs: 1500 });
@@ -243,7 +240,7 @@ describe('changes of way', () => {
       const before = sim.stats(leaver).broadcastsDelivered ?? 0;
       sim.leave(leaver);
       const { broadcastGaps = 0, broadcastsDelivered = 0 } = sim.stats(leaver);
-      expect([broadcastGaps, broadcastsDelivered - before]).toEqual([gaps, gaps]);
+      expect([broadcastGaps, broadcastsDelivered - before]).toEqual([1, 1]);
     }
   });
 
