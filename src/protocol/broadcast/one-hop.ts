@@ -8,6 +8,7 @@
  * |---|---|---|
  * | the cluster is large | over 64 servers, or over a quarter of `connectionsMax` | a sender connects to each one |
  * | the message is large | over 1 KiB, or over 16 KiB for all copies | relays share the work |
+ * | it may be a reaction to a message in the tree | see `causes.ts` | it would overtake that one |
  * | the cluster is busy | over 16 KiB a second from all senders, and 2 to 60 s more | relays batch, and have backpressure |
  * | broadcasts are rare | none entered here for 2 minutes | it is not worth the connections |
  * | this member is new | 5 s | a relay can introduce it to those that do not know it |
@@ -15,6 +16,8 @@
  * | a server is older, or behind a database | | it cannot read the packet, or each copy is a query |
  * | a path is slow or broken | see {@link OneHop.#isTroubled} | the tree finds a way around it |
  * | too much is unconfirmed | 128 KiB for all copies | our own link may be slow |
+ *
+ * The copies of its possible causes (`causes.ts`) count toward these limits.
  *
  * Neighbors get their copies through their feeds, and confirm them with receipts. The other servers confirm theirs in a
  * *round*: each is pinged on the connection that carried them.
@@ -25,7 +28,7 @@ import type { MemberId } from '../../base/member-id.js';
 import { isBehindDatabase } from '../addresses.js';
 import type { MemberRow } from '../membership/row.js';
 import type { Feeds } from './feeds.js';
-import type { Held } from './message-cache.js';
+import { type Held, note } from './message-cache.js';
 import type { ReceiptContext } from './receipts.js';
 
 /** Source: simulation; up to here, 20 broadcasts a second take fewer packets than in the tree. */
@@ -97,7 +100,7 @@ export class OneHop {
     this.#avoidedUntilMs.set(row, this.context.nowMs + AVOID_MS);
   }
 
-  /** Counts a new broadcast of any origin. */
+  /** Counts a new broadcast of any origin, or a further copy of one that took one hop. */
   count({ payload }: Held): void {
     const { nowMs } = this.context;
     if (nowMs - this.#load.sinceMs >= 1000) this.#load = { bytes: 0, sinceMs: nowMs };
@@ -107,16 +110,20 @@ export class OneHop {
     this.#busyUntilMs = Math.max(this.#busyUntilMs, nowMs + Math.min(Math.max(drainMs, BUSY_MIN_MS), BUSY_MAX_MS));
   }
 
-  /** Whether a broadcast that enters here takes one hop. If so, the caller must pass it to {@link send}. */
-  takes({ origin, payload }: Held): boolean {
+  /**
+   * Whether a broadcast that enters here takes one hop. If so, the caller must pass it and its causes to {@link send}.
+   * @param followsTree - another cause may be in the tree.
+   */
+  takes({ origin, payload }: Held, causes: readonly Held[], followsTree: boolean): boolean {
     const { limits, members, nowMs } = this.context;
     const isWarm = this.isWarm();
     this.#enteredMs = nowMs;
-    if (!isWarm || nowMs < this.#busyUntilMs || payload.length > PAYLOAD_BYTES_MAX) return false;
+    if (!isWarm || followsTree || nowMs < this.#busyUntilMs || payload.length > PAYLOAD_BYTES_MAX) return false;
     const serversMax = Math.min(SERVERS_MAX, limits.connectionsMax / 4);
     if (members.natives().length + 1 > serversMax || members.get(origin)?.dialect !== 'native') return false;
     const servers = this.#servers();
-    const bytes = (OVERHEAD_BYTES + payload.length) * servers.length;
+    const causeBytes = causes.reduce((sum, cause) => sum + OVERHEAD_BYTES + cause.payload.length, 0);
+    const bytes = (causeBytes + OVERHEAD_BYTES + payload.length) * servers.length;
     // Between two servers, the tree is one hop.
     if (servers.length < 2 || bytes > COPIES_BYTES_MAX) return false;
     if (this.#unconfirmedBytes + bytes > UNCONFIRMED_BYTES_MAX) return false;
@@ -140,12 +147,17 @@ export class OneHop {
     return nowMs < (this.#avoidedUntilMs.get(row) ?? nowMs) || paths.isDoubted(row.id);
   }
 
-  /** Sends broadcasts that {@link takes} has accepted to every server. */
-  send(messages: readonly Held[]): void {
+  /** Sends broadcasts that {@link takes} has accepted to every server, behind copies of their causes. */
+  send(messages: readonly Held[], causes: readonly Held[]): void {
     const { context } = this;
     context.count('broadcastsInOneHop', messages.length);
     const { feeds } = context.tree;
-    feeds.push([...feeds.all()], messages, { others: this.#others(), audience: this.audience });
+    const to = [...feeds.all()];
+    for (const cause of causes) {
+      this.count(cause);
+      for (const { id } of to) note(cause, id);
+    }
+    feeds.push(to, [...causes, ...messages], { others: this.#others(), audience: this.audience });
     this.#confirmSoon();
   }
 

@@ -27,9 +27,9 @@ function inOneHop(test: Test): Test {
     test(`${name}, in one hop`, seeds, async (seed) => {
       const original = OneHop.prototype.send;
       let uses = 0;
-      const send: OneHop['send'] = function (this: OneHop, messages) {
+      const send: OneHop['send'] = function (this: OneHop, messages, causes) {
         uses++;
-        original.call(this, messages);
+        original.call(this, messages, causes);
       };
       await patched({ isWarm: () => true, send }, () => run(seed));
       expect(uses, 'broadcasts in one hop').toBeGreaterThan(0);
