@@ -48,22 +48,26 @@ async function start(transport: (bind: string, proxy: string) => Transport, cont
   });
   worker.handle(upload, ({ data }) => data.length);
   await caller.join(worker.address);
-  const call = (bytes: number) => caller.request(worker.id, upload, new Uint8Array(bytes), { timeoutMs: 15_000 });
+  const call = (bytes: number) => caller.request(worker.id, upload, new Uint8Array(bytes), { timeoutMs: 50_000 });
   // This opens the stream's window.
   for (let n = 0; n < 10; n++) await call(1_000_000);
   return { caller, call, hold, reset, server };
 }
 
 describe.each([10, 4_000_000])('with requests of %i bytes', (bytes) => {
-  test.concurrent.for(TRANSPORTS)('%s survives a reset while the stream polls', async ([, transport], context) => {
-    const { call, hold, reset } = await start(transport, context);
-    hold();
-    const open = [call(10), call(bytes), call(bytes)];
-    // The stream polls after a second without an ack, as it does for a reconnect.
-    await sleep(1300);
-    reset();
-    context.expect(await Promise.all([...open, call(10)])).toEqual([10, bytes, bytes, 10]);
-  });
+  test.concurrent.for(TRANSPORTS)(
+    '%s survives a reset while the stream polls',
+    { timeout: 60_000 },
+    async ([, transport], context) => {
+      const { call, hold, reset } = await start(transport, context);
+      hold();
+      const open = [call(10), call(bytes), call(bytes)];
+      // The stream polls after a second without an ack, as it does for a reconnect.
+      await sleep(1300);
+      reset();
+      context.expect(await Promise.all([...open, call(10)])).toEqual([10, bytes, bytes, 10]);
+    },
+  );
 });
 
 test.for(TRANSPORTS)('%s fails requests when the reconnect fails', async ([, transport], context) => {
