@@ -89,7 +89,7 @@ export class RingRouter {
       const mode = owner && modeOf(owner.id);
       if (owner && mode && clock.now() < deadlineMs) {
         const payload = tracer.addContext?.(owner.id, call.payload, call.context) ?? call.payload;
-        const request = { messageType: call.request.type, payload };
+        const request = { messageType: call.request.type, payload, isCancellable: call.request.cancellable };
         const wrapped = mode === 'open' ? wire.wrap('call', slot, request) : request;
         try {
           const sent = wire.send(owner.id, wrapped, Math.ceil(deadlineMs - clock.now()), signal);

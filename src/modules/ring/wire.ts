@@ -52,7 +52,7 @@ export class RingWire {
     view.setUint16(5, this.#tag.length);
     payload.set(this.#tag, HEADER_BYTES);
     payload.set(inner.payload, HEADER_BYTES + this.#tag.length);
-    return { messageType: TYPES.ring.type, payload };
+    return { ...inner, messageType: TYPES.ring.type, payload };
   }
 
   /** @returns the encoded response. @throws GossipError as `cluster.request` does. */
