@@ -65,14 +65,22 @@ test.each(NAMES)('a caller in %s loses no call while workers fail', { timeout: 6
     workers.push(await serving(runtime, port));
   }
 
-  // One of the three is stuck: first its handler, then its whole process.
-  const stuck = (workers[0] as typeof only).program;
+  // An abort reaches a handler two calls deep, and a typo names itself.
+  caller.type('cancel');
+  await caller.prints(/request "album" to role "thumbnails".*aborted/);
+  const everyone = [caller, ...workers.map(({ program }) => program)];
+  await expect.poll(() => everyone.map(({ printed }) => printed).join()).toContain('the poster was cancelled');
+  caller.type('typo');
+  await caller.prints(/request "thumbnail" to role "thumbnials"/);
+
+  // One of the three is stuck: first its handler, then another's whole process.
+  const [, stuck, stopped] = everyone as [Program, Program, Program];
   const drain = async () => {
     caller.type('load 0');
     await until(({ pending }) => pending === 0);
     return stats();
   };
-  for (const fault of [() => stuck.type('hang'), () => stuck.kill('SIGSTOP')]) {
+  for (const fault of [() => stuck.type('hang'), () => stopped.kill('SIGSTOP')]) {
     const before = await drain();
     fault();
     caller.type('load 100');
@@ -81,5 +89,9 @@ test.each(NAMES)('a caller in %s loses no call while workers fail', { timeout: 6
 
   const { sent, failed, responses } = await drain();
   expect([failed, Object.values(responses).reduce((sum, count) => sum + count)]).toEqual([0, sent]);
-  expect(await caller.answers('call owl.png', /small-owl.png by (\w+)/)).not.toBe(runtime);
+  expect(JSON.parse(await caller.answers('calls', /^\[.*\]$/m))).toEqual([
+    { request: 'thumbnail', calls: sent + 1, failures: { ERR_UNKNOWN_MEMBER: 1 } },
+    { request: 'album', calls: 1, failures: { ERR_ABORTED: 1 } },
+  ]);
+  expect(await caller.answers('call owl.png', /small-owl.png by (\w+)/)).toBe(workers[2]?.runtime);
 });
