@@ -165,6 +165,19 @@ test('metrics have their type, and scrapes do not add up', async () => {
   }
 });
 
+test('metrics count calls and failures, with escaped names', async () => {
+  const client = visit('ada');
+  for (const _ of [1, 2]) expect(await client.request(shop.restock, 1)).toBe('ERR_NO_HANDLER');
+  for (const _ of [1, 2]) {
+    const text = await first.scrape();
+    expect(text.match(/^isogossip_calls_(failed_)?total.*/gm)?.sort()).toEqual([
+      String.raw`isogossip_calls_failed_total{request="say \"hi\" \\\nnow",code="ERR_NO_HANDLER"} 2`,
+      'isogossip_calls_total{request="reserve"} 1',
+      String.raw`isogossip_calls_total{request="say \"hi\" \\\nnow"} 2`,
+    ]);
+  }
+});
+
 test('logs and metrics show a crash of a replica', async () => {
   expect(first.logged('member joined')).toMatchObject([{ level: 30, id: second.id }]);
   expect(await first.metric('channels_hubs')).toBe(2);

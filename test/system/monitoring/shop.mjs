@@ -11,6 +11,8 @@ export const startJob = defineRequest('startJob');
 export const report = defineStream('report');
 export const endless = defineStream('endless');
 export const note = defineMessage('note');
+export const restock = defineRequest('restock');
+const unhandled = defineRequest('say "hi" \\\nnow');
 const reserve = defineRequest('reserve');
 const reserved = defineMessage('reserved');
 
@@ -27,7 +29,7 @@ async function fail(message) {
 export const options = {
   authorize: ({ ticket }) => ({ user: ticket || 'visitor' }),
   authorizeChannel: () => true,
-  expose: [order, broken, refused, startJob, report, endless, note],
+  expose: [order, broken, refused, startJob, restock, report, endless, note],
   onPublish: ({ data }) => fail(`note of ${data}`),
 };
 
@@ -42,6 +44,7 @@ export async function serve(server) {
     await pool.query('SELECT 1');
     await channels.publish('stock', reserved, data);
   });
+  cluster.handle(restock, () => cluster.request(other(), unhandled, 1).catch(({ code }) => code));
   cluster.handle(broken, ({ data }) => fail(`request of ${data}`));
   cluster.handle(refused, () => Promise.reject(new RequestError('sold-out')));
   // A user's request registers the job, which must not run as that user.
