@@ -16,7 +16,7 @@ const INTERVALS = {
   status: { leastMs: 2000, perMemberMs: 20 },
   events: { leastMs: 4000, perMemberMs: 60 },
   doctor: { leastMs: 60_000, perMemberMs: 300 },
-  /** The doctor's, while the dead servers differ from those at its last check. */
+  /** The doctor's, while the dead servers or the failing requests differ from those at its last check. */
   recheck: { leastMs: 10_000, perMemberMs: 60 },
 };
 /** How long a poll waits for calls in flight. It then gets their previous results. */
@@ -29,8 +29,10 @@ const RATE_GAP_MS = 30_000;
 /** Returns a function that resolves to the current {@link View} as JSON. */
 export function createFeed(admin: Admin, now: () => number): () => Promise<Reading<string>> {
   let servers = 0;
-  /** The ids of the dead servers: now, and when the doctor last started. */
-  let [dead, deadAtCheck] = ['', ''];
+  /** The ids of the dead servers, and the names of the failing requests. */
+  let [dead, failing] = ['', ''];
+  /** Both, when the doctor last started. */
+  let atCheck = '';
   const interval = (call: keyof typeof INTERVALS) => () =>
     Math.max(INTERVALS[call].leastMs, servers * INTERVALS[call].perMemberMs);
   const meter = createRateMeter();
@@ -43,21 +45,23 @@ export function createFeed(admin: Admin, now: () => number): () => Promise<Readi
   }
 
   function readDoctor() {
-    deadAtCheck = dead;
+    atCheck = dead + failing;
     return admin.doctor();
   }
 
   async function readStatus() {
     // The start of the call, because one slow member delays the end but not the others' counters.
     const startedMs = now();
-    const report = await admin.status();
+    const report = await admin.status({ calls: true });
+    const failed = (report.calls ?? []).flatMap(({ request, failingAt }) => (failingAt.length > 0 ? request : []));
+    failing = failed.sort().join();
     return { report, rates: meter(report.members, startedMs, Math.max(RATE_GAP_MS, 3 * interval('status')())) };
   }
 
   const members = createReader(readMembers, interval('members'), now);
   const status = createReader(readStatus, interval('status'), now);
   const events = createReader(() => admin.events(), interval('events'), now);
-  const doctor = createReader(readDoctor, () => interval(dead === deadAtCheck ? 'doctor' : 'recheck')(), now);
+  const doctor = createReader(readDoctor, () => interval(dead + failing === atCheck ? 'doctor' : 'recheck')(), now);
 
   async function readView(): Promise<string> {
     const work = Promise.all([members, status, events, doctor].map((reader) => reader.refresh()));

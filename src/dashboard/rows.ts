@@ -1,6 +1,7 @@
 /** Converts the results of admin calls to the page's rows, and limits their number and length. */
 import { printable } from '../base/line-logger.js';
 import type {
+  CallStatus,
   ClusterReport,
   Diagnosis,
   MemberInfo,
@@ -11,11 +12,13 @@ import type {
 import type { EventRow, FindingRow, MemberRow, Overview, Rows } from './view.js';
 
 const MEMBERS_MAX = 5000;
-/** The limit for leaders, locks, findings and events. */
+/** The limit for leaders, locks, calls, findings and events. */
 const ROWS_MAX = 200;
 const NAME_CHARS_MAX = 80;
 const SENTENCE_CHARS_MAX = 1000;
 const METADATA_KEYS_MAX = 16;
+/** Above the number of codes with which a call can fail. */
+const CODES_MAX = 32;
 
 /** Members that need attention come first. */
 const STATE_ORDER: readonly string[] = ['suspect', 'dead', 'alive', 'left'];
@@ -90,7 +93,25 @@ export function toOverview(members: readonly MemberInfo[], report: ClusterReport
       rows: first(held, ROWS_MAX, (lock) => ({ ...lock, name: text(lock.name), holder: name(lock.holder) })).rows,
       total: quorums.reduce((sum, { heldCount }) => sum + heldCount, 0),
     },
+    calls: report.calls && callRows(report.calls, name),
   };
+}
+
+function callRows(all: readonly CallStatus[], name: (id: string) => string): Overview['calls'] {
+  const rows = first(all, ROWS_MAX, ({ request, calls, failures, failingAt }) => ({
+    request: text(request),
+    calls,
+    failures: Object.entries(failures)
+      .sort(([, a], [, b]) => b - a)
+      .slice(0, CODES_MAX)
+      .map(([code, count]) => [text(code), count] as const),
+    failingAt: someNames(failingAt, name),
+  }));
+  return { ...rows, failing: all.filter(({ failingAt }) => failingAt.length > 0).length };
+}
+
+function someNames(ids: readonly string[], name: (id: string) => string): string {
+  return ids.slice(0, 3).map(name).join(', ') + (ids.length > 3 ? ` and ${ids.length - 3} more` : '');
 }
 
 function totalsOf({ members, quorums, stores, gateways }: ClusterReport): Partial<Overview> {
@@ -156,7 +177,7 @@ function metadataPairs(metadata: MemberInfo['metadata'], name: string): MemberRo
 export function toFindings({ findings }: Diagnosis, name: (id: string) => string): Rows<FindingRow> {
   return first(findings, ROWS_MAX, ({ code, members, message, fix, details = [] }) => ({
     code,
-    members: members.slice(0, 3).map(name).join(', ') + (members.length > 3 ? ` and ${members.length - 3} more` : ''),
+    members: someNames(members, name),
     cause: text(message, SENTENCE_CHARS_MAX),
     details: details.map((detail) => text(detail, SENTENCE_CHARS_MAX)),
     fix: text(fix, SENTENCE_CHARS_MAX),

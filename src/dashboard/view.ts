@@ -26,6 +26,15 @@ interface LeaderRow {
   readonly voters: readonly string[];
 }
 
+export interface CallRow {
+  readonly request: string;
+  readonly calls: number;
+  /** The most frequent first. */
+  readonly failures: readonly (readonly [code: string, count: number])[];
+  /** The callers at which it mostly fails now. Empty if there is none. */
+  readonly failingAt: string;
+}
+
 export interface FindingRow {
   readonly code: string;
   readonly members: string;
@@ -59,6 +68,8 @@ export interface Overview {
   readonly connections?: number;
   readonly leaders?: Rows<LeaderRow>;
   readonly locks?: Rows<HeldLock>;
+  /** Failing rows come first, and `failing` counts them. Absent if no member counts its calls. */
+  readonly calls?: Rows<CallRow> & { readonly failing: number };
   /** Absent without a backend. `down` counts the members that cannot use it, and the latency is the highest. */
   readonly backend?: { readonly down: number; readonly errors: number; readonly latencyMs: number };
   /** Absent without locks, stores and gateways, respectively. */

@@ -1,6 +1,7 @@
 /** An in-memory `Admin` whose data a test sets, and which counts its calls. */
 import type {
   Admin,
+  CallStatus,
   Finding,
   MemberInfo,
   MemberStatus,
@@ -44,6 +45,7 @@ export function fakeAdmin(members: MemberInfo[]) {
   const data = {
     members,
     quorums: [] as QuorumStatus[],
+    calls: undefined as CallStatus[] | undefined,
     findings: [] as Finding[],
     events: [] as TimelineEvent[],
     /** Runs before each call, to delay or fail it. */
@@ -64,6 +66,7 @@ export function fakeAdmin(members: MemberInfo[]) {
       quorums: data.quorums,
       stores: [],
       gateways: [],
+      calls: data.calls,
     })),
     doctor: call('doctor', () => ({ findings: data.findings, checked: data.members.length, unanswered: [] })),
     events: call('events', () => ({ events: data.events, unanswered: [] })),

@@ -59,6 +59,34 @@ test('the doctor checks again soon after a death, and once', async () => {
   expect(calls.doctor).toBe(2);
 });
 
+test('the doctor checks again soon when calls fail or recover', async () => {
+  const { calls, data, poll } = setUp(3);
+  await poll();
+  for (const [n, failingAt] of [[member(0).id], []].entries()) {
+    data.calls = [{ request: 'price', calls: 10, failures: { ERR_TIMEOUT: 10 }, failingAt }];
+    for (let ms = 0; ms < 24_000; ms += 2000) await poll();
+    expect(calls.doctor).toBe(2 + n);
+  }
+});
+
+test('limits the rows of calls, and names their callers', async () => {
+  const { data, poll } = setUp(5);
+  const failingAt = data.members.map(({ id }) => id);
+  const failures = { ERR_TIMEOUT: 2, RequestError: 7 };
+  data.calls = Array.from({ length: 300 }, (_, n) => ({ request: `\u202e${n}`, calls: 9, failures, failingAt }));
+  const calls = (await poll()).overview.value?.calls;
+  expect([calls?.rows.length, calls?.total, calls?.failing]).toEqual([200, 300, 300]);
+  expect(calls?.rows[0]).toEqual({
+    request: '\ufffd0',
+    calls: 9,
+    failures: [
+      ['RequestError', 7],
+      ['ERR_TIMEOUT', 2],
+    ],
+    failingAt: 'api-0, api-1, api-2 and 2 more',
+  });
+});
+
 test('shows a finding with its details', async () => {
   const { data, poll } = setUp(3);
   data.findings = [{ code: 'health-warning', members: [], message: 'cause', fix: 'fix', details: ['one', 'two'] }];

@@ -4,7 +4,7 @@ import { createClusterPicture } from './cluster.js';
 import { at, write } from './dom.js';
 import { duration } from './format.js';
 import { createMemberTable } from './members.js';
-import { showFindings, showLeaders, showTimeline, showTotals } from './panels.js';
+import { showCalls, showFindings, showLeaders, showTimeline, showTotals } from './panels.js';
 import { createPlots } from './plots.js';
 
 const POLL_MS = 2000;
@@ -32,6 +32,7 @@ function start(): void {
     if (!overview.value) return;
     showTotals(overview.value, findings.value?.total);
     showLeaders(overview.value);
+    showCalls(overview.value);
     showMembers(overview.value.members);
     showPicture(overview.value.members.rows);
   }

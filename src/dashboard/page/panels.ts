@@ -1,4 +1,4 @@
-/** The dashboard's panels without state: totals, leaders and locks, findings and the timeline. */
+/** The dashboard's panels without state: totals, leaders and locks, calls, findings and the timeline. */
 import type { EventRow, FindingRow, Overview, Rows } from '../view.js';
 import { at, element, fill, sign, write } from './dom.js';
 import { count } from './format.js';
@@ -22,6 +22,7 @@ export function showTotals(overview: Overview, findings: number | undefined): vo
     total('Suspect', suspect, 'suspect'),
     total('Dead', dead, 'dead'),
     total('Findings', findings, 'suspect'),
+    ...ifUsed('Failing requests', overview.calls?.total ? overview.calls.failing : undefined, 'dead'),
     total('Locks held', locks?.total),
     total('Connections', connections),
     ...ifUsed('State followers', overview.stateFollowers),
@@ -50,6 +51,25 @@ export function showLeaders({ leaders, locks }: Overview): void {
     ...more(leaders, 'p'),
     table(['Lock', 'Holder', 'Token', 'Waiting'], lockRows, 'No lock is held.'),
     ...more(locks, 'p'),
+  ]);
+}
+
+/** Shows the servers' outgoing calls by request. */
+export function showCalls({ calls, leaders }: Overview): void {
+  // The members have not reported yet.
+  if (!leaders) return;
+  const rows = (calls?.rows ?? []).map(({ request, calls, failures, failingAt }): Cell[] => [
+    [element('strong', '', request)],
+    failingAt ? [element('span', 'failing', sign('dead'), 'failing'), element('small', '', `at ${failingAt}`)] : '–',
+    count(calls),
+    failures.length > 0
+      ? failures.map(([code, times]) => element('span', 'pair', element('code', '', code), ` ${count(times)}`))
+      : '0',
+  ]);
+  const empty = calls ? 'No server has made a call.' : 'No server reports its calls. Older versions do not count them.';
+  fill(at('call-table'), [
+    table(['Request', 'Now', 'Calls', 'Failures'], rows, empty),
+    ...(calls ? more(calls, 'p') : []),
   ]);
 }
 

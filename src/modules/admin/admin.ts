@@ -6,6 +6,7 @@ import { DEFAULT_LIMITS } from '../../base/limits.js';
 import { resolveLogger } from '../../base/logger.js';
 import type { Cipher, Cluster, Transport } from '../../index.js';
 import { agentOf } from './agent.js';
+import { failingRequestNotes } from './call-faults.js';
 import { Caller } from './caller.js';
 import type { Result } from './calls.js';
 import { confirmed, deadReplicaNotes, diagnose } from './diagnose.js';
@@ -135,9 +136,9 @@ function operate(session: AdminSession, close: () => Promise<void>): Operator {
     session,
     close,
     members: () => session.members(false),
-    async status() {
+    async status({ calls } = {}) {
       const members = await session.members(true);
-      const { responses, unanswered } = await session.requestAll(members, 'report', () => ({ held: true }));
+      const { responses, unanswered } = await session.requestAll(members, 'report', () => ({ held: true, calls }));
       const reports = responses.map(({ result }) => result);
       return summarize(reports, withoutRestarted(unanswered, reports));
     },
@@ -158,7 +159,7 @@ function operate(session: AdminSession, close: () => Promise<void>): Operator {
         findings = addReported(confirmed(found, diagnose(facts)), [earlier, facts], unixMs(session.clock));
       }
       const { reports, unanswered } = facts;
-      const notes = [...harmlessNotes(facts, findings), ...deadReplicaNotes(facts)];
+      const notes = [...harmlessNotes(facts, findings), ...failingRequestNotes(reports), ...deadReplicaNotes(facts)];
       return {
         findings,
         checked: reports.length,

@@ -25,6 +25,7 @@ import {
 } from './calls.js';
 import { Challenges } from './challenges.js';
 import { allowsChanges, describeMembers, describeSelf, libraryOf } from './describe.js';
+import { withCalls } from './describe-calls.js';
 import {
   encodeFrame,
   largeSender,
@@ -134,9 +135,11 @@ export class Agent {
       return { id, address, clusterName: shell.options.clusterName, ...padded };
     },
     members: (args) => describeMembers(this.#host, this.#journal, args),
-    report: async ({ token, held }) => {
+    report: async (args) => {
+      const { token, held } = args;
       const received = typeof token === 'string' ? this.#listen(token) : null;
-      return { ...(await describeSelf(this.#host, this.#journal, held === true)), heard: received };
+      const report = await describeSelf(this.#host, this.#journal, held === true);
+      return withCalls(this.#host, { ...report, heard: received }, args);
     },
     probe: ({ token, targets, timeoutMs }) => {
       return Promise.all(this.#peers(targets).map((row) => this.#test(row, token, limited(timeoutMs))));

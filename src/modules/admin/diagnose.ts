@@ -1,9 +1,10 @@
 /** Finds the faults of a cluster. It is a pure function of what the members have reported. */
 import { recoverCommand } from '../recover-command.js';
+import { unservedRoles } from './call-faults.js';
 import type { PathTest, Report, Result, Verdict } from './calls.js';
 import type { MemberResponse } from './session.js';
-import { groupBy, quorumLabel, quorumsOf } from './status.js';
-import type { Finding, MemberInfo, MemberRef, Unanswered } from './types.js';
+import { groupBy, type Names, namesOf, quorumLabel, quorumsOf } from './status.js';
+import type { Finding, MemberInfo, Unanswered } from './types.js';
 
 /** A test of the path from one member to another, in that direction only. */
 export interface Path {
@@ -34,17 +35,6 @@ export interface Examination {
 /** Source: guess; hosts with NTP are well within a second of each other. */
 const SKEW_MS = 2000;
 
-/** Lists members by address. */
-export type Names = (ids: readonly string[]) => string;
-
-export function namesOf(members: readonly MemberRef[]): Names {
-  const addresses = new Map(members.map(({ id, address }) => [id, address]));
-  return (ids) => {
-    const all = [...new Set(ids.map((id) => addresses.get(id) ?? id))];
-    return all.slice(0, 5).join(', ') + (all.length > 5 ? ` and ${all.length - 5} more` : '');
-  };
-}
-
 export function diagnose(facts: Examination): Finding[] {
   const names = namesOf([...facts.members, ...facts.reports]);
   const large = lostLargePackets(facts, names);
@@ -62,6 +52,7 @@ export function diagnose(facts: Examination): Finding[] {
     ...views(facts, idsOf([...causes, ...lonely]), names),
     ...quorums(facts, names).filter(({ members }) => !members.some((id) => idsOf(shared).has(id))),
     ...absent(facts, idsOf(large)),
+    ...unservedRoles(facts.reports),
     ...versions(facts, names),
     ...gateways(facts, names),
   ];

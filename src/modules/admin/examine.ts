@@ -66,7 +66,7 @@ export async function examine(session: AdminSession): Promise<Examination> {
   const probeOf = ({ id }: MemberInfo) => ({ token, targets: targets.get(id) ?? [], timeoutMs });
   const probes = await session.requestAll(responders, 'probe', probeOf, { timeoutMs: 2 * timeoutMs, triesDead: true });
   const large = await probeLarge(session, token, probes.responses, found);
-  const last = await session.requestAll(responders, 'report', () => ({ token }), { triesDead: true });
+  const last = await session.requestAll(responders, 'report', () => ({ token, callFaults: true }), { triesDead: true });
   const running = last.responses.map(({ member }) => member);
   const journals = await session.requestAll(running, 'events', () => ({ ageMsMax: RECENT_MS }), { triesDead: true });
   // A member that has stalled during the tests has made them time out, in both directions.

@@ -7,8 +7,8 @@ import type { CounterName } from '../../base/core-metrics.js';
 import type { HealthReason } from '../../base/health-reason.js';
 import { healthReasonOfOldMember } from '../../base/released-texts.js';
 import type { Report } from './calls.js';
-import { type Examination, type Names, namesOf } from './diagnose.js';
-import { type Group, groupBy } from './status.js';
+import type { Examination } from './diagnose.js';
+import { type Group, groupBy, type Names, namesOf } from './status.js';
 import { mergeJournals, seconds } from './timeline.js';
 import type { Finding, TimelineEvent } from './types.js';
 

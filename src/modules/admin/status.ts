@@ -1,6 +1,6 @@
 /** Combines the reports of all members into the status of the cluster. */
 import type { QuorumReport, Report, StoreReport } from './calls.js';
-import type { ClusterReport, QuorumStatus, StoreStatus, Unanswered } from './types.js';
+import type { CallStatus, ClusterReport, MemberRef, QuorumStatus, StoreStatus, Unanswered } from './types.js';
 
 export function summarize(reports: readonly Report[], unanswered: readonly Unanswered[]): ClusterReport {
   const stores = reports.flatMap((report) => report.stores);
@@ -18,6 +18,7 @@ export function summarize(reports: readonly Report[], unanswered: readonly Unans
     quorums: quorumsOf(reports).map(summarizeQuorum),
     stores: groupBy(stores, ({ name }) => name).map(summarizeStore),
     gateways: reports.flatMap(({ id, address, gateway }) => (gateway ? { id, address, ...gateway } : [])),
+    ...(reports.some(({ calls }) => calls) && { calls: summarizeCalls(reports) }),
   };
 }
 
@@ -32,6 +33,17 @@ export function groupBy<T>(items: Iterable<T>, keyOf: (item: T) => string): Grou
     if (!groups.get(key)?.push(item)) groups.set(key, [item]);
   }
   return [...groups.values()].sort((a, b) => b.length - a.length);
+}
+
+/** Lists members by address. */
+export type Names = (ids: readonly string[]) => string;
+
+export function namesOf(members: readonly MemberRef[]): Names {
+  const addresses = new Map(members.map(({ id, address }) => [id, address]));
+  return (ids) => {
+    const all = [...new Set(ids.map((id) => addresses.get(id) ?? id))];
+    return all.slice(0, 5).join(', ') + (all.length > 5 ? ` and ${all.length - 5} more` : '');
+  };
 }
 
 /** The name of a quorum in a sentence. */
@@ -57,4 +69,30 @@ function summarizeStore(replicas: Group<StoreReport>): StoreStatus {
   const { name, entries, bytes } = replicas.reduce((a, b) => (b.bytes > a.bytes ? b : a));
   const missing = [...new Set(replicas.flatMap((replica) => replica.missing))];
   return { name, entries, bytes, replicas: replicas.length, missing };
+}
+
+/** Adds up the members' calls. Failing requests come first, then those with the most failures. */
+function summarizeCalls(reports: readonly Report[]): CallStatus[] {
+  const all = reports.flatMap(({ id, calls = [] }) => calls.map((row) => ({ ...row, id })));
+  const totals = groupBy(all, ({ request }) => request).map((rows) => {
+    const failures = groupBy(
+      rows.flatMap((row) => Object.entries(row.failures)),
+      ([code]) => code,
+    ).map((counts) => [counts[0][0], sum(counts.map(([, count]) => count))] as const);
+    return {
+      request: rows[0].request,
+      calls: sum(rows.map(({ calls }) => calls)),
+      failures: Object.fromEntries(failures),
+      failingAt: rows.flatMap(({ id, isFailing }) => (isFailing ? id : [])),
+    };
+  });
+  const isFailing = ({ failingAt }: CallStatus) => Number(failingAt.length > 0);
+  const failed = ({ failures }: CallStatus) => sum(Object.values(failures));
+  return totals.sort(
+    (a, b) => isFailing(b) - isFailing(a) || failed(b) - failed(a) || (a.request < b.request ? -1 : 1),
+  );
+}
+
+function sum(values: readonly number[]): number {
+  return values.reduce((a, b) => a + b, 0);
 }

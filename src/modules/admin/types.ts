@@ -101,6 +101,16 @@ export interface GatewayStatus extends MemberRef {
   readonly exposeSet: boolean;
 }
 
+/** The outgoing calls with one request name. The totals are since each caller started. */
+export interface CallStatus {
+  readonly request: string;
+  readonly calls: number;
+  /** By error code. */
+  readonly failures: Readonly<Record<string, number>>;
+  /** The ids of the callers at which it mostly fails now. */
+  readonly failingAt: readonly string[];
+}
+
 /** The result of {@link Admin.status}. */
 export interface ClusterReport {
   readonly members: readonly MemberStatus[];
@@ -108,6 +118,8 @@ export interface ClusterReport {
   readonly quorums: readonly QuorumStatus[];
   readonly stores: readonly StoreStatus[];
   readonly gateways: readonly GatewayStatus[];
+  /** Failing requests come first. Absent unless it was asked for, and some member counts its calls. */
+  readonly calls?: readonly CallStatus[];
 }
 
 /** A fault and its fix. */
@@ -127,6 +139,7 @@ export interface Finding {
     | 'not-joined'
     | 'no-response'
     | 'member-dead'
+    | 'role-unserved'
     | 'event-loop-stalled'
     | 'member-flapping'
     | 'health-warning';
@@ -148,8 +161,8 @@ export interface Diagnosis {
   /** The number of members that responded. */
   readonly checked: number;
   /**
-   * What needs no repair: advice, input of a visitor that was dropped or made a gateway's callback throw, and dead
-   * members of a cluster with a backend.
+   * What needs no repair: advice, input of a visitor that was dropped or made a gateway's callback throw, requests
+   * that mostly fail, and dead members of a cluster with a backend.
    */
   readonly notes?: readonly string[];
   readonly unanswered: readonly Unanswered[];
@@ -187,7 +200,7 @@ export interface Admin {
   /** Lists all members, including leaves, as one member sees them. */
   members(): Promise<MemberInfo[]>;
   /** Sends one request to each live full member. */
-  status(): Promise<ClusterReport>;
+  status(options?: { readonly calls?: boolean }): Promise<ClusterReport>;
   /** Tests the paths between members and compares their reports. With faults, it takes many seconds. */
   doctor(): Promise<Diagnosis>;
   /** Merges the logs of all live full members. */

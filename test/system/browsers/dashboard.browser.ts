@@ -31,6 +31,7 @@ async function open(members: MemberInfo[], text = 'nightly', options: BrowserCon
   const held = [{ name: text, holder: id, token: 7, waiting: 2 }];
   const quorum = { name: text, automatic: true, leader: id, token: TOKEN, voters: [id], problems: [] };
   data.quorums = [{ ...quorum, kind: 'locks', held, heldCount: 1 }];
+  data.calls = [{ request: text, calls: 1_234_567, failures: { ERR_UNKNOWN_MEMBER: 1200 }, failingAt: [id] }];
   data.findings = [{ code: 'clock-skew', members: [id], message: text, fix: text }];
   data.events = [{ atMs: 0, type: 'suspect', member: id, seenBy: 1, message: text }];
 
@@ -72,7 +73,7 @@ test('shows markup as text, within its content security policy', async () => {
     [member(0, { metadata, tags: [HOSTILE], version: HOSTILE }), member(1)],
     HOSTILE,
   );
-  for (const name of ['Members', 'Doctor', 'Leaders and locks', 'Timeline']) {
+  for (const name of ['Members', 'Doctor', 'Leaders and locks', 'Calls', 'Timeline']) {
     expect(await panel(page, name), name).toContain(HOSTILE);
   }
   expect(await page.locator('#picture').textContent()).toContain('<img src=x');
@@ -111,6 +112,17 @@ test('filters and pages through 1,000 members by keyboard', async () => {
   await page.keyboard.press('Backspace');
   expect(await names(page)).toEqual(['api-700']);
   expect(trouble).toEqual([]);
+});
+
+test('marks a failing request until it works again', async () => {
+  const { page, data } = await open(few());
+  const cells = () => page.locator('#calls td').allTextContents();
+  const total = () => page.locator('#totals div', { hasText: 'Failing requests' }).locator('dd').textContent();
+  await expect.poll(cells, SOON).toEqual(['nightly', 'failingat api-0', '1,234,567', 'ERR_UNKNOWN_MEMBER 1,200']);
+  expect(await total()).toBe('1');
+  data.calls = [{ request: 'nightly', calls: 5, failures: {}, failingAt: [] }];
+  await expect.poll(cells, SOON).toEqual(['nightly', '–', '5', '0']);
+  expect(await total()).toBe('0');
 });
 
 test('plots rates, and shows why its data is stale', async () => {
@@ -156,6 +168,7 @@ test.each([
 ] as const)('passes axe and fits the window: %s, %i px', async (colorScheme, width) => {
   const { page } = await open(few(), 'x'.repeat(300), { colorScheme, viewport: { width, height: 768 } });
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(width);
+  expect(await page.locator('#call-table').evaluate((one) => one.scrollWidth - one.clientWidth)).toBe(0);
   await page.evaluate(axe);
   const found = await page.evaluate(async () => {
     const { violations } = await (globalThis as unknown as { axe: typeof import('axe-core') }).axe.run();

@@ -1,0 +1,71 @@
+/** Reads a member's outgoing calls for its report. They take only room that the rest of the report leaves. */
+import { shorten } from '../../base/errors.js';
+import type { ModuleHost } from '../../cluster/module-host.js';
+import { isActive } from '../../protocol/membership/row.js';
+import type { Arguments, CallFaults, CallReport, Report } from './calls.js';
+
+/** Source: 101 requests with names of 255 bytes, and ten error codes each. */
+const BYTES_MAX = 64 * 1024;
+/** Left free in a frame for its header, the cipher, and the fields beside the lists. */
+const SPARE_BYTES = 1024;
+/** The most entries of each list of faults, and the length of a name in them. Source: guess, what a person reads. */
+const LISTED_MAX = 30;
+const NAME_CHARS_MAX = 80;
+
+type Shell = ModuleHost['cluster']['shell'];
+/** Returns the first entries of a list that fit into the remaining room. */
+type Take = <T>(list: readonly T[]) => T[];
+
+/** Adds the parts about calls that were asked for. */
+export function withCalls({ cluster: { shell } }: ModuleHost, report: Report, args: Arguments<'report'>): Report {
+  if (!args.calls && !args.callFaults) return report;
+  let room = Math.min(BYTES_MAX, shell.options.limits.frameBytesMax - bytesOf(report) - SPARE_BYTES);
+  const take: Take = (list) =>
+    list.filter((entry) => {
+      room -= bytesOf(entry) + 1;
+      return room >= 0;
+    });
+  if (room < 0) return report;
+  return {
+    ...report,
+    callFaults: args.callFaults ? faultsOf(shell, take) : undefined,
+    calls: args.calls ? take(totalsOf(shell)) : undefined,
+  };
+}
+
+function bytesOf(value: unknown): number {
+  return new TextEncoder().encode(JSON.stringify(value)).length;
+}
+
+/** Failing requests come first, so that they are the last to be left out. */
+function totalsOf({ calls, options }: Shell): CallReport[] {
+  if (!calls) return [];
+  const { counter } = calls;
+  const nowMs = options.clock.now();
+  const failing = new Set([...counter.unserved(nowMs), ...counter.failing(nowMs).map(({ request }) => request)]);
+  const rows = counter.list().map((row) => ({ ...row, isFailing: failing.has(row.request) }));
+  return rows.sort((a, b) => Number(b.isFailing) - Number(a.isFailing));
+}
+
+function faultsOf({ calls, core, options }: Shell, take: Take): CallFaults | undefined {
+  const nowMs = options.clock.now();
+  const [missing, failing] = [calls?.counter.missing(nowMs) ?? [], calls?.counter.failing(nowMs) ?? []];
+  if (missing.length + failing.length === 0) return undefined;
+  const short = (text: string) => shorten(text, NAME_CHARS_MAX);
+  const first = <T>(list: readonly T[], shortened: (entry: T) => T) => take(list.slice(0, LISTED_MAX).map(shortened));
+  // Visitors may choose the tags of leaves, and could displace those of the servers.
+  const servers = [...core.members.all()].filter((row) => isActive(row) && !row.via);
+  // The tag that was meant probably starts as the missing one does, and must not be left out.
+  const start = (tag = '') => tag.slice(0, 3).toLowerCase();
+  const starts = new Set(missing.map(({ tag }) => start(tag)));
+  const isSimilar = (tag: string) => Number(starts.has(start(tag)));
+  const tags = [...new Set(servers.flatMap((row) => row.tags))].sort().sort((a, b) => isSimilar(b) - isSimilar(a));
+  const name = core.self.metadata?.name;
+  return {
+    name: typeof name === 'string' ? short(name) : undefined,
+    missing: first(missing, (one) => ({ ...one, tag: one.tag && short(one.tag), request: short(one.request) })),
+    tags: first(tags, short),
+    tagCount: tags.length,
+    failing: first(failing, (one) => ({ ...one, request: short(one.request) })),
+  };
+}
