@@ -174,3 +174,21 @@ test('a reset connection of the relay fails no open request', async () => {
   await pass(5000);
   expect(await result).toBe(1);
 });
+
+test.each([true, false])('a new replica that ends in an outage causes one gap after it: %s', async (hasEnded) => {
+  const a = await world.start();
+  await pass(6000);
+  // The outage starts before the other replica reads this one's entry.
+  const b = await world.start();
+  await pass(1000);
+  const named: unknown[] = [];
+  a.on('gap', ({ member }) => named.push(member?.id));
+  world.backend.stop();
+  await pass(90_000);
+  expect([a.member(b.id)?.state, named]).toEqual(['dead', []]);
+  if (hasEnded) void b.close();
+  await pass(2000);
+  world.backend.fault = undefined;
+  await pass(60_000);
+  expect(named).toEqual(hasEnded ? [b.id] : []);
+});

@@ -16,8 +16,8 @@ interface Owner {
   receive(bytes: Uint8Array, from: MemberRow): string | undefined;
   /** Packets to a member may have been lost. Not every loss is reported. */
   interrupted(id: MemberId): void;
-  /** A server that was silent has ended. No `id`: this member never met it. */
-  ended?(id: MemberId | undefined): void;
+  /** A server that was silent has ended. */
+  ended?(): void;
 }
 
 /** A member has at most one. */
@@ -36,7 +36,7 @@ export class DirectPackets {
     this.#core = shell.core as Core;
     this.#framer = shell.framer as Framer;
     this.#framer.direct = this;
-    this.#detach = shell.extend({ perform: (effect) => effect.type === 'server-ended' && owner.ended?.(effect.id) });
+    this.#detach = shell.extend({ perform: (effect) => effect.type === 'server-ended' && owner.ended?.() });
   }
 
   /** Whether this member's own link may be the cause of its peers' silence. */

@@ -57,6 +57,7 @@ export class Prober {
       } else if (round.row.id !== row.id) continue;
       else if (round.state !== 'open') responded ||= round.evidence && round.state === 'answered';
       else {
+        round.wasClosed ||= evidence === 'closed';
         if (evidence === 'closed' && !round.evidence) round.connect();
         if (evidence) round.unsent(evidence === 'refused');
         return;
@@ -64,6 +65,7 @@ export class Prober {
     }
     if (evidence) context.count('evidence');
     const round = new ProbeRound(context, row, evidence !== undefined);
+    round.wasClosed = evidence === 'closed';
     this.#rounds.add(round);
     round.start(responded && evidence ? 'failed' : evidence);
   }
@@ -88,6 +90,8 @@ class ProbeRound implements PendingAck {
    */
   state: 'open' | 'answered' | 'failed' = 'open';
   keptUntilMs = Number.POSITIVE_INFINITY;
+  /** A connection to the target has closed. If it was killed, a slow link may delay the refusal beyond this probe. */
+  wasClosed = false;
 
   /** @param evidence - a connection to the target has closed or failed. */
   constructor(
@@ -239,7 +243,7 @@ class ProbeRound implements PendingAck {
     }
     suspicion.suspect(row, this.#nacked, this.evidence);
     if (this.#refusedMs !== undefined) suspicion.refused(row, this.#isHard);
-    else context.doubts?.silent(row);
+    else if (!this.wasClosed) context.doubts?.silent(row);
   }
 }
 

@@ -79,6 +79,19 @@ test('ignores a sender that is a leaf', 1, (seed) => {
   expect(learn(sender, skippedId)).toBe(0);
 });
 
+for (const afterMs of [100, 6000]) {
+  test(`a leaf's head counts only from a server that was away: ${afterMs} ms`, 1, (seed) => {
+    const { sim, leaf, core, addSender, skippedId } = start(seed);
+    const from = sim.id(addSender(afterMs));
+    const sender = sim.addLeaf({ gateways: [1] });
+    sim.run(6000);
+    sim.inject(1, { type: 'ihave', from, messages: [{ origin: sim.id(sender), messageId: skippedId, hops: 255 }] });
+    sim.run(1000);
+    expect(core.members.get(from)?.state).toBe('alive');
+    expect(sim.losses.map(({ at, member }) => [at, member])).toEqual(afterMs > 100 ? [[leaf, undefined]] : []);
+  });
+}
+
 test('does not report a hidden sender', 1, (seed) => {
   const { addSender, learn, skippedId } = start(seed, { sees: (_, member) => member < 4 });
   expect(learn(addSender(6000), skippedId)).toBe(0);

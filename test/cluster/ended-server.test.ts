@@ -1,0 +1,89 @@
+/** What the application sees of a server that sends while it is cut off, and then ends. */
+import { expect, onTestFinished, test } from 'vitest';
+import { type Cluster, defineMessage } from '../../src/index.js';
+import { createChannels } from '../../src/modules/channel/index.js';
+import { createTestCluster } from '../../src/testing/index.js';
+
+const chat = defineMessage<number>('chat');
+
+async function start(size: number) {
+  const warnings: string[] = [];
+  const ignore = () => {};
+  const warn = (text: string) => void (text.includes('none responds') && warnings.push(text));
+  const logger = { debug: ignore, info: ignore, warn, error: ignore };
+  const cluster = await createTestCluster(size, { logger });
+  onTestFinished(() => cluster.close());
+  const during = async <T>(work: Promise<T>) => (await Promise.all([work, cluster.advance(7000)]))[0];
+  /** Counts the gaps of a subscription. */
+  const subscribe = async (member: Cluster) => {
+    const seen = { gaps: 0 };
+    (await during(createChannels(member).subscribe('room'))).on('gap', () => seen.gaps++);
+    return seen;
+  };
+  return { cluster, warnings, during, subscribe, members: cluster.members as [Cluster, Cluster, Cluster] };
+}
+
+test('channels get one gap, also at a server that started since', async () => {
+  const { cluster, members, subscribe } = await start(3);
+  const [a, b, sender] = members;
+  createChannels(sender);
+  const rooms = [await subscribe(a), await subscribe(b)];
+  const named: unknown[] = [];
+  a.on('gap', ({ member }) => named.push(member?.id));
+  cluster.partition(sender);
+  await cluster.advance(40_000);
+  rooms.push(await subscribe(await cluster.add()));
+  for (const room of rooms) room.gaps = 0;
+  await cluster.crash(sender);
+  await cluster.advance(60_000);
+  expect([rooms.map(({ gaps }) => gaps), named]).toEqual([[1, 1, 1], [sender.id]]);
+});
+
+test('the gap names a server that is removed', async () => {
+  const { cluster, members } = await start(2);
+  const [a, sender] = members;
+  const named: unknown[] = [];
+  a.on('gap', ({ member }) => named.push(member?.id));
+  cluster.partition(sender);
+  await cluster.advance(40_000);
+  a.forget(sender.id);
+  await cluster.advance(100);
+  expect(named).toEqual([sender.id]);
+});
+
+test.each(['broadcast', 'publish'])('a cut-off server warns once after a %s', async (call) => {
+  const { cluster, members, warnings, during } = await start(2);
+  const [, sender] = members;
+  const channels = createChannels(sender);
+  const send = () => during(call === 'publish' ? channels.publish('room', chat, 1) : sender.broadcast(chat, 1));
+  await send();
+  await cluster.advance(5000);
+  cluster.partition(sender);
+  await cluster.advance(40_000);
+  expect(warnings).toEqual([]);
+  const { ready, status } = sender.health();
+  await send();
+  await send();
+  expect(warnings).toHaveLength(1);
+  expect(sender.health()).toMatchObject({ ready, status });
+});
+
+test('a server that never met the others warns as it leaves', async () => {
+  const { cluster, members, warnings, during } = await start(1);
+  cluster.partition([...members]);
+  const sender = await cluster.add();
+  await cluster.advance(20_000);
+  await sender.broadcast(chat, 1);
+  await during(sender.leave());
+  expect(warnings).toHaveLength(1);
+});
+
+test('the last server does not warn while the seed is stale', async () => {
+  const { cluster, members, warnings, during } = await start(2);
+  const [a, b] = members;
+  a.shell.options.transport.lookup = async () => [a.address, b.address];
+  await during(b.leave());
+  await during(a.broadcast(chat, 1));
+  await cluster.advance(60_000);
+  expect([warnings, a.stats().broadcastGaps]).toEqual([[], 0]);
+});

@@ -1,0 +1,138 @@
+/** What a server that was cut off, or ready before its first contact, learns of the broadcasts that it lacks. */
+import { expect } from 'vitest';
+import type { Core } from '../../../src/protocol/member.js';
+import { createSimulation, type Simulation } from '../../../src/testing/index.js';
+import { joined, until } from '../../support/sim/cluster.js';
+import { seeded } from '../../support/sim/seeded.js';
+
+const test = seeded();
+
+const gaps = (sim: Simulation, at: number) => sim.losses.filter((one) => one.at === at).map((one) => one.member);
+const got = (sim: Simulation, at: number) => sim.deliveries.filter((one) => one.to === at).map((one) => one.data);
+
+/** Replaces a server while member 0 is cut off. */
+function replace(sim: Simulation, old: number): number {
+  const next = sim.addMember();
+  sim.cut(0, next);
+  sim.join(next, old);
+  sim.run(7000);
+  sim.leave(old);
+  sim.run(2000);
+  return next;
+}
+
+test('a head outlasts two deploys', 5, (seed) => {
+  const sim = joined(seed, 2);
+  sim.run(6000);
+  // A frozen member has no failed probes, so only the head can tell it.
+  sim.suspend(0, 60_000);
+  sim.run(30_000);
+  sim.broadcast(1, 'missed');
+  const last = replace(sim, replace(sim, 1));
+  sim.heal();
+  sim.run(15_000);
+  expect(gaps(sim, 0)).toEqual([]);
+  sim.join(0, last);
+  sim.run(15_000);
+  expect([got(sim, 0), gaps(sim, 0), gaps(sim, last)]).toEqual([[], [1], []]);
+});
+
+test('a head of a sender that nobody knows causes one gap', 5, (seed) => {
+  const sim = joined(seed, 2);
+  sim.run(6000);
+  sim.suspend(0, 60_000);
+  sim.run(30_000);
+  const sender = replace(sim, 1);
+  sim.broadcast(sender, 'missed');
+  const last = replace(sim, replace(sim, sender));
+  sim.run(5000);
+  sim.heal();
+  sim.join(0, last);
+  sim.run(20_000);
+  expect(gaps(sim, 0)).toEqual([undefined]);
+  sim.join(sim.addMember(), last);
+  sim.run(20_000);
+  expect(sim.losses).toHaveLength(1);
+});
+
+test('the head of a removed sender causes no gap', 5, (seed) => {
+  const sim = joined(seed, 2, {}, { timing: { tombstoneMs: 600_000 } });
+  sim.run(6000);
+  sim.broadcast(1, 'delivered');
+  sim.leave(1);
+  sim.run(150_000);
+  const next = sim.addMember();
+  sim.join(next, 0);
+  sim.run(6000);
+  const heads = () => [...(sim.at(next).core as Core).broadcasts.heads()].map(({ origin }) => sim.indexOf(origin));
+  expect(heads()).toEqual([1]);
+  sim.forget(0, 1);
+  sim.join(sim.addMember(), next);
+  sim.run(480_000);
+  expect([sim.losses, heads()]).toEqual([[], []]);
+});
+
+test('a recent head waits for a neighbor that has the broadcast', 5, (seed) => {
+  const sim = joined(seed, 2);
+  sim.run(6000);
+  sim.cut(0, 1);
+  sim.run(30_000);
+  sim.broadcast(1, 'cached');
+  sim.run(1000);
+  const next = sim.addMember();
+  sim.cut(0, next);
+  sim.join(next, 1);
+  sim.run(6000);
+  sim.heal();
+  sim.cut(0, 1);
+  sim.join(0, next);
+  sim.run(2000);
+  sim.heal();
+  sim.join(0, 1);
+  sim.run(20_000);
+  expect([got(sim, 0), gaps(sim, 0)]).toEqual([['cached'], []]);
+});
+
+/** Member 1 starts, and its seed leads to member 0 only after that has broadcast. */
+function meetLate(seed: number, how: { isOption: boolean; listed: string[]; aloneMs: number }) {
+  let { listed } = how;
+  const sim = createSimulation({ seed, members: 1, lookUp: (name) => (name === 'app' ? listed : [name]) });
+  sim.broadcast(0, 'before');
+  sim.run(1000);
+  sim.addMember();
+  if (how.isOption) sim.at(1).input({ type: 'join', addresses: ['app'], ref: 0 });
+  else sim.join(1, 'app');
+  sim.run(1000);
+  sim.broadcast(0, 'meanwhile');
+  sim.run(how.aloneMs);
+  listed = ['m0', 'm1'];
+  until(sim, () => sim.converged(), 10_000);
+  sim.run(15_000);
+  return [got(sim, 1), gaps(sim, 1)];
+}
+
+test('a server is owed broadcasts from when it was ready', 5, (seed) => {
+  expect(meetLate(seed, { isOption: true, listed: ['m1'], aloneMs: 20_000 })).toEqual([['meanwhile'], []]);
+  expect(meetLate(seed, { isOption: true, listed: ['m1'], aloneMs: 90_000 })).toEqual([[], [0]]);
+});
+
+test('a server that was not ready is owed nothing', 5, (seed) => {
+  expect(meetLate(seed, { isOption: true, listed: [], aloneMs: 90_000 })).toEqual([[], []]);
+});
+
+test('a member without the option join is owed nothing', 5, (seed) => {
+  expect(meetLate(seed, { isOption: false, listed: ['m1'], aloneMs: 90_000 })).toEqual([[], []]);
+});
+
+test('a ready server reports a loss in its first seconds', 5, (seed) => {
+  const sim = createSimulation({ seed, members: 2, limits: { broadcastCacheBytesMax: 1 } });
+  sim.at(1).input({ type: 'join', addresses: ['m1'], ref: 0 });
+  sim.run(500);
+  sim.broadcast(0, 'first');
+  sim.run(100);
+  sim.broadcast(0, 'second');
+  sim.run(100);
+  sim.join(0, 1);
+  sim.run(15_000);
+  expect(gaps(sim, 1)).toEqual([0]);
+});

@@ -1,0 +1,341 @@
+/** When a silent server, or a silent address in a seed, causes a gap. */
+import { expect } from 'vitest';
+import { NOBODY } from '../../../src/base/member-id.js';
+import type { Core } from '../../../src/protocol/member.js';
+import { createSimulation, type SimulatedGatewayOptions, type SimulationOptions } from '../../../src/testing/index.js';
+import { allSee, until, upTo } from '../../support/sim/cluster.js';
+import { seeded } from '../../support/sim/seeded.js';
+
+const test = seeded();
+const MINUTE_MS = 60_000;
+
+interface Options extends Partial<SimulationOptions> {
+  /** The first lookup. Default: the three servers. */
+  listed?: string[];
+  gateway?: SimulatedGatewayOptions;
+}
+
+/** Three servers behind the seed `app`, a leaf at the first, and a host `m3` that is down. */
+function start(seed: number, { listed = ['m0', 'm1', 'm2'], gateway, ...options }: Options = {}) {
+  const dns = new Set(listed);
+  const lookUp = (name: string) => (name === 'app' ? [...dns] : [name]);
+  const sim = createSimulation({ seed, members: 4, lookUp, ...options });
+  sim.crash(3, 'silent');
+  sim.gateway(0, gateway);
+  for (const member of upTo(3)) sim.join(member, 'app');
+  const leaf = sim.addLeaf({ gateways: [0] });
+  sim.run(10_000);
+  /** The sender that each gap of a member names. */
+  const gaps = (at: number) => sim.losses.filter((one) => one.at === at && one.kind === 'gap').map((one) => one.member);
+  const core = (member: number) => sim.at(member).core as Core;
+  const cutOff = (forMs = 40_000) => {
+    sim.partition([[0, 1, 3, leaf], [2]]);
+    sim.run(forMs);
+  };
+  /** Makes the first two servers see what the seed lists now. */
+  const lookUpNow = () => {
+    for (const member of [0, 1]) sim.join(member, 'app');
+    sim.run(7000);
+  };
+  /** Starts a process with a new id, where a host was. */
+  const replace = (member: number) => {
+    const next = sim.addMember({ address: `m${member}` });
+    sim.join(next, 0);
+    return next;
+  };
+  return { sim, dns, leaf, gaps, core, cutOff, lookUpNow, replace };
+}
+
+test('a cut-off server that then refuses causes one gap', 5, (seed) => {
+  const { sim, leaf, gaps, cutOff } = start(seed, { gateway: { sees: () => false } });
+  cutOff(3 * MINUTE_MS);
+  expect([gaps(0), gaps(leaf)]).toEqual([[], []]);
+  sim.crash(2);
+  sim.heal();
+  sim.run(MINUTE_MS);
+  expect([gaps(0), gaps(1), gaps(leaf)]).toEqual([[2], [2], [undefined]]);
+  sim.run(3 * MINUTE_MS);
+  sim.forget(0, 2);
+  expect(gaps(0)).toEqual([2]);
+});
+
+test('survivors dial a doubted address within a minute', 5, (seed) => {
+  const { sim, gaps, cutOff } = start(seed, { listed: ['m0'], timing: { deadProbeIntervalMs: 600 * MINUTE_MS } });
+  // Only recent deaths are pinged more often than that.
+  cutOff(17 * MINUTE_MS);
+  sim.crash(2);
+  sim.heal();
+  sim.run(MINUTE_MS);
+  expect([gaps(0), gaps(1)]).toEqual([[2], [2]]);
+});
+
+test('a server that is killed while suspect causes a gap', 5, (seed) => {
+  const { sim, gaps, core, cutOff } = start(seed);
+  cutOff(0);
+  until(sim, () => core(0).counted('probesFailed') > 0, 10_000);
+  expect(sim.state(0, 2)).toBe('suspect');
+  sim.crash(2);
+  sim.heal();
+  sim.run(MINUTE_MS);
+  expect(gaps(0)).toEqual([2]);
+});
+
+test('a killed server that refuses causes no gap', 5, (seed) => {
+  const { sim, dns, replace } = start(seed);
+  const others = upTo(20).map(() => sim.addMember());
+  for (const member of others) sim.join(member, 'app');
+  sim.run(10_000);
+  sim.crash(2);
+  until(sim, () => allSee(sim, 2, 'dead'), 10_000);
+  sim.run(5000);
+  dns.delete('m2');
+  sim.run(MINUTE_MS);
+  replace(2);
+  sim.run(MINUTE_MS);
+  expect(sim.losses).toEqual([]);
+});
+
+test('a refusal before the host vanishes prevents the gap', 5, (seed) => {
+  const { sim, dns, cutOff } = start(seed);
+  sim.crash(2);
+  sim.run(50);
+  cutOff();
+  dns.delete('m2');
+  sim.run(2 * MINUTE_MS);
+  expect(sim.losses).toEqual([]);
+});
+
+test('a server that returns causes no gap, also later', 5, (seed) => {
+  const { sim, dns, cutOff } = start(seed);
+  cutOff(0);
+  sim.setMetadata(2, { load: 1 });
+  sim.run(40_000);
+  sim.heal();
+  until(sim, () => sim.converged(), MINUTE_MS);
+  sim.run(5000);
+  sim.leave(2);
+  dns.delete('m2');
+  sim.run(2 * MINUTE_MS);
+  expect(sim.losses).toEqual([]);
+});
+
+test('a cut-off server that restarts with its id causes a gap', 5, (seed) => {
+  const { sim, gaps, cutOff } = start(seed);
+  cutOff();
+  sim.crash(2, 'silent');
+  sim.heal();
+  sim.restart(2);
+  sim.join(2, 0);
+  sim.run(10_000);
+  expect([gaps(0), gaps(1)]).toEqual([[2], [2]]);
+});
+
+for (const isLate of [false, true]) {
+  test(isLate ? 'late news of a leave causes no gap' : 'a leave during the silence causes a gap', 5, (seed) => {
+    const { sim, gaps, core, cutOff } = start(seed);
+    const before = core(2).mint();
+    cutOff();
+    const [id, incarnation] = [sim.id(2), isLate ? before : core(2).mint()];
+    sim.inject(0, { type: 'news', from: id, news: [{ kind: 'state', id, incarnation, state: 'leaving', by: id }] });
+    sim.forget(0, 2);
+    expect(gaps(0)).toEqual(isLate ? [] : [2]);
+  });
+}
+
+for (const afterMs of [0, 40_000]) {
+  test(`a successor after ${afterMs} ms causes one gap`, 5, (seed) => {
+    const { sim, gaps, replace } = start(seed);
+    sim.crash(2, 'silent');
+    sim.run(afterMs);
+    const next = replace(2);
+    until(sim, () => gaps(0).length > 0, afterMs > 0 ? 1000 : 10_000);
+    sim.run(2 * MINUTE_MS);
+    expect([gaps(0), gaps(1), gaps(next)]).toEqual([[2], [2], []]);
+  });
+}
+
+for (const listedMs of [0, 2 * MINUTE_MS]) {
+  test(`a vanished server that is unlisted after ${listedMs} ms causes one gap`, 5, (seed) => {
+    const { sim, dns, gaps } = start(seed);
+    sim.crash(2, 'silent');
+    sim.run(listedMs);
+    expect(gaps(0)).toEqual([]);
+    dns.delete('m2');
+    sim.run(MINUTE_MS);
+    expect([gaps(0), gaps(1)]).toEqual([[2], [2]]);
+  });
+}
+
+test('a failed or flickering lookup ends no doubt', 5, (seed) => {
+  const { sim, dns, gaps, cutOff } = start(seed);
+  cutOff();
+  dns.clear();
+  sim.run(2 * MINUTE_MS);
+  dns.add('m0');
+  sim.join(0, 'app');
+  sim.run(3000);
+  sim.join(0, 'app');
+  sim.run(100);
+  dns.add('m2');
+  sim.run(MINUTE_MS);
+  expect(gaps(0)).toEqual([]);
+});
+
+test('a server that no seed listed causes a gap at its removal', 5, (seed) => {
+  const { sim, gaps } = start(seed, { listed: ['m0', 'm1'], timing: { tombstoneMs: 3 * MINUTE_MS } });
+  sim.crash(2, 'silent');
+  sim.run(3 * MINUTE_MS);
+  expect(gaps(0)).toEqual([]);
+  sim.run(MINUTE_MS);
+  expect([gaps(0), gaps(1)]).toEqual([[2], [2]]);
+});
+
+test('servers that started during the silence get one gap too', 5, (seed) => {
+  const { sim, dns, gaps } = start(seed);
+  sim.crash(2, 'silent');
+  sim.run(40_000);
+  const later = upTo(12).map(() => sim.addMember());
+  for (const member of later) sim.join(member, 'app');
+  sim.run(40_000);
+  dns.delete('m2');
+  sim.run(3 * MINUTE_MS);
+  expect([0, 1, ...later].map(gaps)).toEqual([[2], [2], ...later.map(() => [undefined])]);
+});
+
+test('one server that saw a silent address tells the others', 5, (seed) => {
+  let isListed = false;
+  const lookUp = (_: string, member: number) => (isListed && member === 1 ? ['m0', 'm3'] : ['m0']);
+  const { sim, gaps, lookUpNow } = start(seed, { lookUp });
+  isListed = true;
+  lookUpNow();
+  isListed = false;
+  sim.run(3 * MINUTE_MS);
+  expect(upTo(3).map(gaps)).toEqual([[undefined], [undefined], [undefined]]);
+});
+
+for (const [fate, expected] of [
+  ['stays', []],
+  ['has left', []],
+  ['is killed', [2]],
+] as const) {
+  test(`told of the end of a server that ${fate}`, 5, (seed) => {
+    const { sim, gaps } = start(seed);
+    if (fate === 'has left') sim.leave(2);
+    sim.run(1000);
+    for (const id of [sim.id(2), sim.id(2), NOBODY])
+      sim.inject(0, { type: 'ended', from: sim.id(1), id, address: 'm2' });
+    if (fate === 'is killed') sim.crash(2);
+    sim.run(2 * MINUTE_MS);
+    expect(gaps(0)).toEqual(expected);
+  });
+}
+
+test('news of ends is limited, and not sent to older servers', 1, (seed) => {
+  const { sim, gaps, core } = start(seed);
+  const older = core(0).members.get(sim.id(1));
+  if (older) older.traits = { ...older.traits, revision: 5 };
+  sim.cut(1, 2);
+  for (const n of upTo(1100)) sim.inject(0, { type: 'ended', from: sim.id(2), id: NOBODY, address: `host-${n}` });
+  sim.run(100);
+  expect([gaps(0).length, gaps(1).length, gaps(2).length]).toEqual([1024, 0, 1024]);
+});
+
+test('a silent new address that is unlisted causes one gap', 5, (seed) => {
+  const { sim, dns, leaf, gaps, lookUpNow } = start(seed);
+  dns.add('m3');
+  lookUpNow();
+  dns.delete('m3');
+  sim.run(MINUTE_MS);
+  expect([gaps(0), gaps(1), gaps(leaf)]).toEqual([[undefined], [undefined], [undefined]]);
+});
+
+for (const end of ['refuses', 'has a new process']) {
+  test(`a long silent new address that ${end} causes one gap`, 5, (seed) => {
+    const { sim, dns, gaps, lookUpNow, replace } = start(seed);
+    dns.add('m3');
+    lookUpNow();
+    sim.run(2 * MINUTE_MS);
+    const next = replace(3);
+    if (end === 'refuses') sim.crash(next);
+    sim.run(MINUTE_MS);
+    expect(gaps(0)).toEqual([undefined]);
+    dns.delete('m3');
+    sim.run(MINUTE_MS);
+    expect(gaps(0)).toEqual([undefined]);
+  });
+}
+
+test('a server that was cut off from its start and returns causes no gap', 5, (seed) => {
+  const { sim, dns, leaf, lookUpNow } = start(seed);
+  sim.restart(3);
+  sim.partition([[0, 1, 2, leaf], [3]]);
+  dns.add('m3');
+  lookUpNow();
+  sim.run(2 * MINUTE_MS);
+  sim.heal();
+  until(sim, () => sim.converged(), MINUTE_MS);
+  sim.leave(3);
+  dns.delete('m3');
+  sim.run(MINUTE_MS);
+  expect(sim.losses).toEqual([]);
+});
+
+test('a host that is listed while it boots causes no gap', 5, (seed) => {
+  const { sim, dns, lookUpNow, replace } = start(seed);
+  dns.add('m3');
+  lookUpNow();
+  sim.run(10_000);
+  sim.crash(replace(3));
+  sim.run(30_000);
+  replace(3);
+  sim.run(2 * MINUTE_MS);
+  expect(sim.losses).toEqual([]);
+});
+
+test('a new address that only ever refuses causes no gap', 5, (seed) => {
+  const { sim, dns, lookUpNow, replace } = start(seed);
+  sim.crash(replace(3));
+  dns.add('m3');
+  lookUpNow();
+  sim.run(2 * MINUTE_MS);
+  dns.delete('m3');
+  sim.run(MINUTE_MS);
+  expect(sim.losses).toEqual([]);
+});
+
+test('a new address that rejects the join causes no gap', 5, (seed) => {
+  const { sim, dns, lookUpNow } = start(seed);
+  sim.restart(3, { clusterName: 'other' });
+  dns.add('m3');
+  lookUpNow();
+  dns.delete('m3');
+  sim.run(MINUTE_MS);
+  expect(sim.losses).toEqual([]);
+});
+
+test('an address of the first lookup is never doubted', 5, (seed) => {
+  const { sim, dns, lookUpNow } = start(seed, { listed: ['m0', 'm1', 'm2', 'm3'] });
+  for (const change of ['delete', 'add', 'delete'] as const) {
+    dns[change]('m3');
+    lookUpNow();
+    sim.run(MINUTE_MS);
+  }
+  expect(sim.losses).toEqual([]);
+});
+
+for (const [afterMs, expected] of [
+  [10_000, []],
+  [6 * MINUTE_MS, [undefined]],
+] as const) {
+  test(`an address listed ${afterMs} ms after a leave causes ${expected.length} gaps`, 5, (seed) => {
+    const { sim, dns, gaps, cutOff, lookUpNow } = start(seed, { listed: ['m0', 'm1'] });
+    sim.leave(2);
+    sim.run(2000);
+    cutOff(afterMs);
+    dns.add('m2');
+    lookUpNow();
+    dns.delete('m2');
+    sim.run(MINUTE_MS);
+    expect(gaps(0)).toEqual(expected);
+  });
+}
