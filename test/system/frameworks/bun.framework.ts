@@ -12,15 +12,18 @@ import { endAll, Program } from '../../support/io/program.js';
 import { createProject, type Project } from './project.js';
 
 const PAGE = 'docs/integrations/bun.md';
-const PROGRAMS = {
-  Hono: String(blocksOf(PAGE).find(({ code }) => code.includes('new Hono'))?.code),
-  Elysia: `import { Elysia } from 'elysia';
+const ELYSIA = `import { Elysia } from 'elysia';
 import { startServer } from 'isogossip/server';
 const server = await startServer({ expose: [] });
-${/`(new Elysia.*)`/.exec(textOf(PAGE))?.[1]}
+${/`(const app = new Elysia.*)`/.exec(textOf(PAGE))?.[1]}
   .get('/*', () => 'a page for every path')
   .ws('/echo', { message: (socket, text) => void socket.send(text) })
-  .listen({ hostname: '127.0.0.1', port: 8000 });`,
+  .listen({ hostname: '127.0.0.1', port: 8000 });`;
+const PROGRAMS = {
+  Hono: String(blocksOf(PAGE).find(({ code }) => code.includes('new Hono'))?.code),
+  Elysia: ELYSIA,
+  // In this mode, Elysia's route for every path would take the requests of its own ws() route.
+  'Elysia without aot': ELYSIA.replace('new Elysia({', 'new Elysia({ aot: false,').replace("'/*'", "'/'"),
 };
 
 let project: Project;
