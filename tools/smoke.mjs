@@ -3,6 +3,7 @@
  * it runs under Wine and on the oldest Node. Run it in a built checkout, or copy it into a project with the package.
  */
 import assert from 'node:assert/strict';
+import { Buffer } from 'node:buffer';
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, statSync, writeFileSync } from 'node:fs';
@@ -11,6 +12,7 @@ import { createServer } from 'node:http';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import process from 'node:process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { defineMessage, defineRequest } from 'isogossip';
@@ -23,6 +25,7 @@ import { createStore } from 'isogossip/store';
 import { storeFile } from 'isogossip/store/file';
 
 const STEP_MS_MAX = 90_000;
+const { deno, bun, node } = process.versions;
 
 const folder = mkdtempSync(join(tmpdir(), 'isogossip ü 山 '));
 const keyFile = join(folder, 'cluster-key');
@@ -34,9 +37,12 @@ const member = (options) => startCluster({ env: {}, bind: '127.0.0.1:0', keyFile
 const steps = {
   async 'a key from the CLI, as Windows PowerShell saves it'() {
     const cli = join(createRequire(import.meta.url).resolve('isogossip/package.json'), '../dist/cli/main.js');
-    const key = execFileSync(process.execPath, [cli, 'keygen'], { encoding: 'utf8', timeout: STEP_MS_MAX });
+    const key = execFileSync(process.execPath, [...(deno ? ['run', '-A'] : []), cli, 'keygen'], {
+      encoding: 'utf8',
+      timeout: STEP_MS_MAX,
+    });
     assert.match(key, /^[\da-f]{64}\n$/);
-    writeFileSync(keyFile, `\ufeff${key.trim()}\r\n`, 'utf16le');
+    writeFileSync(keyFile, Buffer.from(`\ufeff${key.trim()}\r\n`, 'utf16le'));
   },
 
   async 'requests between members, compressed one way'() {
@@ -131,7 +137,7 @@ async function tokensRise(locks, earlier) {
   return token;
 }
 
-console.log(`Node ${process.version} on ${process.platform}`);
+console.log(`${deno ? `Deno ${deno}` : bun ? `Bun ${bun}` : `Node ${node}`} on ${process.platform}`);
 for (const [name, step] of Object.entries(steps)) {
   const timer = setTimeout(() => assert.fail(`${name}: did not end within ${STEP_MS_MAX} ms`), STEP_MS_MAX);
   await step();

@@ -7,9 +7,12 @@ import { startServer } from '../../../src/server/server.node.js';
 const port = Number(process.env.PORT);
 const note = defineMessage<string>('note');
 const whoAmI = defineRequest<null, string>('whoAmI');
+/** The `node:http` of these releases has no address for an upgrade. */
+const lacksAddress = process.argv[2] === 'attach' && /^2\.[56]\./.test(process.versions.deno ?? '');
 
 const server = await startServer({
-  authorize: ({ ticket, remoteAddress }) => (ticket && remoteAddress ? { user: ticket } : 'please log in'),
+  authorize: ({ ticket, remoteAddress }) =>
+    ticket && (remoteAddress || lacksAddress) ? { user: ticket } : 'please log in',
   expose: [note, whoAmI],
   authorizeChannel: () => true,
 });

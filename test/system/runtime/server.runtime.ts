@@ -1,4 +1,4 @@
-/** One unchanged application of `startServer` as five replicas, on Node, Bun and Deno, each with one port. */
+/** One unchanged application of `startServer` as replicas on Node, Bun and Deno, old and new, each with one port. */
 import { createConnection } from 'node:net';
 import { expect, test, vi } from 'vitest';
 import { connect as connectCli } from '../../../src/cli/connect.js';
@@ -7,31 +7,36 @@ import { defineMessage, defineRequest } from '../../../src/index.js';
 import { blocksOf } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
 import { after, BUN, bundleForProcess, DENO, runInBun, runInDeno, startProcess } from './members-hosts.js';
+import { HAS_OLD_VERSIONS, OLDEST_BUN, OLDEST_DENO } from './old-versions.js';
 
 const note = defineMessage<string>('note');
 const whoAmI = defineRequest<null, string>('whoAmI');
 const KEY = 'ab'.repeat(32);
+const UPGRADE = 'Upgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13';
+const HANDSHAKE = `GET /gossip HTTP/1.1\r\nHost: a\r\n${UPGRADE}\r\nSec-WebSocket-Key: ${'A'.repeat(22)}==\r\n\r\n`;
 const WAIT = { timeout: 60_000, interval: 100 };
-const HOSTS = [
-  [[process.execPath], 'attach'],
-  [BUN, 'fetch'],
-  [BUN, 'attach'],
-  [DENO, 'fetch'],
-  [DENO, 'attach'],
-] as const;
+const FLEETS = [{ age: 'current', bun: BUN, deno: DENO }];
+if (HAS_OLD_VERSIONS) FLEETS.push({ age: 'old', bun: OLDEST_BUN, deno: OLDEST_DENO });
 
 const assignments = (env: object) => Object.entries(env).map(([name, value]) => `${name}=${value}`);
 
-test('replicas on all runtimes form one cluster on one port each', { timeout: 180_000 }, async () => {
+test.each(FLEETS)('$age runtimes form one cluster on one port each', { timeout: 180_000 }, async ({ bun, deno }) => {
+  const hosts = [
+    [[process.execPath], 'attach'],
+    [bun, 'fetch'],
+    [bun, 'attach'],
+    [deno, 'fetch'],
+    [deno, 'attach'],
+  ] as const;
   const program = await bundleForProcess('server-program');
-  const ports = await Promise.all(HOSTS.map(() => freePort()));
+  const ports = await Promise.all(hosts.map(() => freePort()));
   const env = {
     ISOGOSSIP_JOIN: ports.map((port) => `ws://127.0.0.1:${port}`).join(),
     ISOGOSSIP_KEY: KEY,
-    ISOGOSSIP_REPLICAS: String(HOSTS.length),
+    ISOGOSSIP_REPLICAS: String(hosts.length),
   };
   const replicas = await Promise.all(
-    HOSTS.map(([runtime, how], i) =>
+    hosts.map(([runtime, how], i) =>
       startProcess('env', [...assignments({ ...env, PORT: ports[i] }), ...runtime, program, how]),
     ),
   );
@@ -46,13 +51,13 @@ test('replicas on all runtimes form one cluster on one port each', { timeout: 18
     expect([(await get('/other')).status, (await get('/gossip')).status]).toEqual([404, 426]);
     const admin = await connectCli({ timeout: '15000' }, { ...env, ISOGOSSIP_JOIN: `ws://127.0.0.1:${port}` });
     after(() => admin.close());
-    await vi.waitFor(async () => expect(await admin.members()).toHaveLength(HOSTS.length), WAIT);
+    await vi.waitFor(async () => expect(await admin.members()).toHaveLength(hosts.length), WAIT);
   }
 
   const gateways = ports.map((port) => `ws://127.0.0.1:${port}/gossip`);
   const browsers = await Promise.all(
     gateways.map(async (url) => {
-      const client = connect({ gateways: url, ticket: 'ada', logger: {} });
+      const client = connect({ gateways: url, ticket: 'ada', protocols: ['app', 'v2'], logger: {} });
       after(() => client.close());
       const room = await client.subscribe('room');
       const received: string[] = [];
@@ -111,13 +116,12 @@ test('Deno refuses a key of 24 bytes at the start', async () => {
   await expect(started).rejects.toThrow(/does not support keys of 24 bytes/);
 });
 
-test('with attach, Deno ends an oversized frame before it is complete', { timeout: 90_000 }, async () => {
+test.each(FLEETS)('with attach, $age Deno ends an oversized frame early', { timeout: 90_000 }, async ({ deno }) => {
   const port = await freePort();
-  await startProcess('env', [`PORT=${port}`, ...DENO, await bundleForProcess('server-program'), 'attach']);
+  await startProcess('env', [`PORT=${port}`, ...deno, await bundleForProcess('server-program'), 'attach']);
   const socket = createConnection(port, '127.0.0.1').on('error', () => {});
   after(() => socket.destroy());
-  const headers = 'Upgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13';
-  socket.write(`GET /gossip HTTP/1.1\r\nHost: a\r\n${headers}\r\nSec-WebSocket-Key: ${'A'.repeat(22)}==\r\n\r\n`);
+  socket.write(HANDSHAKE);
   const received: Buffer[] = [];
   socket.on('data', (chunk: Buffer) => received.push(chunk));
   // The header of a masked binary frame of 48 MiB.
@@ -126,3 +130,22 @@ test('with attach, Deno ends an oversized frame before it is complete', { timeou
   // A close frame with the code 1009, "too big".
   expect(Buffer.concat(received).toString('hex')).toMatch(/880203f1$/);
 });
+
+test.each(FLEETS)(
+  'with attach, $age Deno survives connections that are reset',
+  { timeout: 90_000 },
+  async ({ deno }) => {
+    const port = await freePort();
+    const program = await bundleForProcess('server-program');
+    const { ended, interrupt } = await startProcess('env', [`PORT=${port}`, ...deno, program, 'attach']);
+    for (let count = 0; count < 30; count++) {
+      const socket = createConnection(port, '127.0.0.1').on('error', () => {});
+      socket.write(HANDSHAKE);
+      // A masked close frame with the code 1000, to which the server responds.
+      socket.once('data', () => socket.write(Buffer.from('88820000000003e8', 'hex'), () => socket.resetAndDestroy()));
+      await new Promise((resolve) => socket.once('close', resolve));
+    }
+    interrupt();
+    await expect(ended).resolves.toHaveLength(1);
+  },
+);
