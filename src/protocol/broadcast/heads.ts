@@ -15,13 +15,14 @@ export class Heads {
 
   constructor(private readonly context: Pick<Context, 'members' | 'timing'> & { aheadMs(time: bigint): number }) {}
 
-  has({ origin, messageId }: MessageName): boolean {
-    return messageId <= (this.#latest.get(origin) ?? 0n);
+  /** The head of a sender, or 0. */
+  of(origin: MemberId): bigint {
+    return this.#latest.get(origin) ?? 0n;
   }
 
   /** @returns whether it is later than the one that we knew. */
   add(name: MessageName): boolean {
-    if (this.has(name)) return false;
+    if (name.messageId <= this.of(name.origin)) return false;
     this.#latest.delete(name.origin);
     this.#latest.set(name.origin, name.messageId);
     for (const origin of this.#latest.keys()) {

@@ -55,6 +55,32 @@ test('a head of a sender that nobody knows causes one gap', 5, (seed) => {
   expect(sim.losses).toHaveLength(1);
 });
 
+test('the next broadcast of a leaf names its inherited head', 5, (seed) => {
+  const sim = joined(seed, 2);
+  sim.gateway(1);
+  const leaf = sim.addLeaf({ gateways: [1] });
+  sim.run(6000);
+  sim.suspend(0, 60_000);
+  sim.run(30_000);
+  sim.broadcast(leaf, 'missed');
+  sim.run(1000);
+  const next = sim.addMember();
+  sim.cut(0, next);
+  sim.gateway(next);
+  sim.join(next, 1);
+  sim.join(leaf, next);
+  sim.run(6000);
+  sim.handOver(1);
+  sim.run(3000);
+  sim.leave(1);
+  sim.broadcast(leaf, 'next');
+  sim.run(25_000);
+  sim.heal();
+  sim.join(0, next);
+  sim.run(20_000);
+  expect([got(sim, 0), gaps(sim, 0)]).toEqual([['next'], [leaf]]);
+});
+
 test('the head of a removed sender causes no gap', 5, (seed) => {
   const sim = joined(seed, 2, {}, { timing: { tombstoneMs: 600_000 } });
   sim.run(6000);
