@@ -1,5 +1,6 @@
 /** `send()` and `request()` between full members, when connections break and members go away. */
 import { describe, expect, test } from 'vitest';
+import { cutError } from '../../../src/base/cut.js';
 import { type Cluster, defineMessage, defineRequest, GossipError, type Schema } from '../../../src/index.js';
 import { alone, code, Harness, pair, recorder, settled } from '../../support/cluster-harness.js';
 
@@ -195,6 +196,34 @@ describe('request', () => {
       from.shell.input({ type: 'disconnected', address: to.address });
     expect(await h.within(response, 100)).toBe(1);
     expect(runs).toBe(1);
+  });
+
+  test('survives a reset after a minute of silence', async () => {
+    const [h, a, b] = await pair({ requestTimeoutMs: 100_000 });
+    b.handle(echo, () => new Promise((resolve) => h.clock.schedule(70_000, () => resolve('done'))));
+    const outcome = a.request(b.id, echo, null).catch((error) => error.message);
+    await h.clock.advance(65_000);
+    a.shell.input({ type: 'send-failed', address: b.address, reliable: true, error: cutError('reset') });
+    expect(await h.within(outcome, 10_000)).toBe('done');
+  });
+
+  test('fails when a proxy ends every new connection', async () => {
+    const [h, a, b] = await pair({ requestTimeoutMs: 10_000 });
+    block(a, cutError('reset'));
+    const outcome = a.request(b.id, echo, null).catch((error) => error.code);
+    expect(await h.within(outcome, 500)).toBe('ERR_UNREACHABLE');
+  });
+
+  test('survives many resets, each with late write errors', async () => {
+    const [h, a, b] = await pair({ requestTimeoutMs: 10_000 });
+    b.handle(echo, () => new Promise((resolve) => h.clock.schedule(3000, () => resolve('done'))));
+    const outcome = a.request(b.id, echo, null).catch((error) => error.message);
+    for (const _ of count(10)) {
+      await h.clock.advance(200);
+      for (const _ of count(10))
+        a.shell.input({ type: 'send-failed', address: b.address, reliable: true, error: cutError('reset') });
+    }
+    expect(await h.within(outcome, 2000)).toBe('done');
   });
 
   test('that has failed does not run after the outage', async () => {
