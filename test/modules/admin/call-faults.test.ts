@@ -6,6 +6,7 @@ import { agentOf } from '../../../src/modules/admin/agent.js';
 import { createGroup } from '../../../src/modules/group/index.js';
 import { createRing } from '../../../src/modules/ring/index.js';
 import { createTestCluster } from '../../../src/testing/index.js';
+import { Harness } from '../../support/cluster-harness.js';
 
 const price = defineRequest<number, number>('price');
 const order = defineRequest<number, number>('order');
@@ -102,6 +103,25 @@ test('a request that visitors make fail is only a note', async () => {
     notes: [`request "price" failed in 10 of the last 12 calls of "api-1" (${api.address}), mostly with RequestError`],
   });
   expect(api.health().reasons).toEqual([]);
+});
+
+test('only live servers contribute to the listed tags', async () => {
+  const h = new Harness();
+  const [api, worker] = await h.pair({ tags: ['api'] }, { tags: ['worker'] });
+  const leaf = await h.leafAt(api, {}, { tags: ['visitor'] });
+  await h.within(worker.leave(), 5000);
+  expect(api.member(leaf.id)?.tags).toEqual(['visitor']);
+  const group = createGroup(api, { tag: 'worker' });
+  await h.within(Promise.allSettled(Array.from({ length: 10 }, () => group.requestAny(price, 1))), 100);
+  const report = await h.within(agentOf(api).run({ op: 'report', args: { callFaults: true } }), 100);
+  expect(report).toMatchObject({ callFaults: { tags: ['api'], tagCount: 1 } });
+});
+
+test('notes list ten requests and count the rest', async () => {
+  const { api, worker, repeat, doctor } = await fleet();
+  await repeat(120, (n) => api.request(worker.id, defineRequest(`unhandled-${n % 12}`)));
+  const notes = (await doctor()).notes?.filter((note) => note.includes('mostly'));
+  expect(notes?.slice(10)).toEqual(['2 more requests mostly fail']);
 });
 
 test('the table adds up callers, with failing requests first', async () => {

@@ -1,6 +1,6 @@
 /** `requestAny` with workers that respond to probes, but not to requests. */
 import { expect, test } from 'vitest';
-import { RequestError } from '../../../src/index.js';
+import { defineRequest, RequestError } from '../../../src/index.js';
 import { createGroup } from '../../../src/modules/group/index.js';
 import { range } from '../../client/world.js';
 import { failing } from '../../support/cluster-harness.js';
@@ -37,6 +37,17 @@ test('a retry does not take the next turn', async () => {
   workers[1].handle(work, () => 'done');
   for (const _ of range(20)) await h.within(group.requestAny(work, 1), 0);
   expect(group.stats().askedAgain).toBe(10);
+});
+
+test('the later rounds of a waiting call take no turn', async () => {
+  const { h, group, runs, call } = await hungFleet(2, 0);
+  group.requestAny(defineRequest('unhandled'), 1, { waitMs: 10_000 }).catch(() => {});
+  await h.clock.advance(1000);
+  for (const _ of range(10)) {
+    void call();
+    await h.clock.advance(250);
+  }
+  expect(runs).toEqual([5, 5]);
 });
 
 test('retries spread over the other members', async () => {
@@ -120,6 +131,20 @@ test('a member that has left no longer counts as hung', async () => {
   await h.within(workers[0].leave({ timeoutMs: 0 }), 1000);
   await h.clock.advance(1000);
   expect(await burst(10)).toEqual([0, 0, 10]);
+});
+
+test('timeouts of a former member do not count', async () => {
+  const { h, api, workers, runs } = await hungFleet(3, 2);
+  for (const worker of workers) worker.setMetadata({ ready: true });
+  await h.clock.advance(1000);
+  const group = createGroup(api, { where: { ready: true } });
+  const calls = (count: number) => range(count).map(() => group.requestAny(work, 1, { timeoutMs: 2000 }));
+  const first = calls(6);
+  workers[0].setMetadata({ ready: false });
+  await h.within(Promise.all(first), 4000);
+  runs.fill(0);
+  await h.within(Promise.all(calls(10)), 2000);
+  expect(runs).toEqual([0, 0, 10]);
 });
 
 test('another group still gives it turns', async () => {
