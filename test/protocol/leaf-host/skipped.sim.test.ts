@@ -92,6 +92,19 @@ for (const afterMs of [100, 6000]) {
   });
 }
 
+test("learns of a leaf's skipped broadcast from its successor", 1, (seed) => {
+  const { sim, leaf, core, addSender, skippedId } = start(seed);
+  const from = sim.id(addSender(6000));
+  const origin = sim.id(sim.addLeaf({ gateways: [1] }));
+  sim.run(1000);
+  const payload = sim.wire.env.codec.encode('next');
+  const fields = { messageType: 200, hops: 0, reliable: true, tag: '', payload };
+  const messages = [{ ...fields, origin, messageId: core.mint(), previous: skippedId }];
+  sim.inject(1, { type: 'relay', from, offset: 0, total: 0, messages });
+  sim.run(1000);
+  expect(sim.losses.filter(({ at }) => at === leaf).map(({ member }) => member)).toEqual([undefined]);
+});
+
 test('does not report a hidden sender', 1, (seed) => {
   const { addSender, learn, skippedId } = start(seed, { sees: (_, member) => member < 4 });
   expect(learn(addSender(6000), skippedId)).toBe(0);
