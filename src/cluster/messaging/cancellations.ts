@@ -2,7 +2,7 @@
 import { GossipError } from '../../base/errors.js';
 import { settle } from '../../base/now-or-later.js';
 import type { Handling, Requests } from '../../protocol/requests/requests.js';
-import type { Deadline } from './incoming-request.js';
+import { type Deadline, isAbortError } from './incoming-request.js';
 
 const REASONS = {
   cancelled: 'the caller has cancelled the request',
@@ -28,12 +28,10 @@ export class Cancellations {
     const giveUp = () => (deadline.reason ??= reasonOf(request));
     if (request.callerGone) throw giveUp();
     const failed = (error: unknown) => {
-      if (!request.callerGone || !isAbort(error)) throw error;
+      if (!request.callerGone || !isAbortError(error)) throw error;
       giveUp();
     };
     return () => {
-      // `tracing.around` may have waited.
-      if (request.callerGone) return void giveUp();
       this.#started.set(request, deadline);
       return settle(handle, (response) => response, failed);
     };
@@ -49,10 +47,4 @@ export class Cancellations {
 /** `fetch` and SDKs recognize an abort by its name. */
 function reasonOf({ callerGone = 'cancelled' }: Handling): GossipError {
   return Object.assign(new GossipError('ERR_ABORTED', REASONS[callerGone]), { name: 'AbortError' });
-}
-
-/** The signal's own reason is both. */
-function isAbort(error: unknown): boolean {
-  const { name, code } = Object(error);
-  return name === 'AbortError' || (code === 'ERR_ABORTED' && name !== 'RequestError');
 }

@@ -95,3 +95,9 @@ export class LazyRequest implements IncomingRequest {
     Object.defineProperty(this, 'signal', LazyRequest.#signal);
   }
 }
+
+/** Whether work has ended because of its signal: `fetch` and SDKs say so by the name, and this library by the code. */
+export function isAbortError(error: unknown): boolean {
+  const { name, code } = Object(error);
+  return name === 'AbortError' || (code === 'ERR_ABORTED' && name !== 'RequestError');
+}

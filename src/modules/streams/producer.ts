@@ -3,7 +3,7 @@ import { within } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { fnv1a } from '../../base/hash.js';
 import { checkKind } from '../../base/read-options.js';
-import { type ModuleHost, settingsOf } from '../../cluster/module-host.js';
+import { isAbortError, type ModuleHost, settingsOf } from '../../cluster/module-host.js';
 import { decodedSize } from '../../codec/decoded-size.js';
 import type { Member } from '../../index.js';
 import { type StreamType, validate } from '../../messages/message.js';
@@ -226,8 +226,7 @@ export class Producer {
   ): Promise<void> {
     const { host } = this;
     const { signal } = run.controller;
-    const isAbort = (error: unknown) =>
-      signal.aborted && (error === signal.reason || (error as Error)?.name === 'AbortError');
+    const isAbort = (error: unknown) => signal.aborted && (error === signal.reason || isAbortError(error));
     const failed = (error: unknown) => {
       if (error instanceof RequestError) run.end(error);
       else if (!isAbort(error)) run.end(this.#handlerFailed(`the handler of stream ${type}`, error));

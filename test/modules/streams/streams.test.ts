@@ -2,7 +2,7 @@
 import { PassThrough } from 'node:stream';
 import { expect, test, vi } from 'vitest';
 import { STARTING_MS } from '../../../src/cluster/starting.js';
-import { RequestError } from '../../../src/index.js';
+import { defineRequest, RequestError } from '../../../src/index.js';
 import { createStreams } from '../../../src/modules/streams/index.js';
 import type { Core } from '../../../src/protocol/member.js';
 import { collect, custom, numbers, portOf, streamWorld } from '../../client/streams-world.js';
@@ -104,6 +104,32 @@ test.each([0, 100])('cancelling destroys a Node stream returned after %i ms', as
   await w.h.clock.advance(200);
   expect([source?.destroyed, source?.listenerCount('error')]).toEqual([true, expect.toSatisfy((count) => count > 0)]);
   expect(JSON.stringify(w.servers[0].log)).not.toContain('handler of stream');
+});
+
+test.each([
+  ['a request that got its signal', undefined, 0],
+  ['another error', new Error('the database is down'), 1],
+])('a cancelled handler rejects with %s', async (_, other, failures) => {
+  const job = defineRequest('job', { cancellable: true });
+  const w = await streamWorld(2, async function* ({ signal }) {
+    const response = w.servers[0].cluster.request(w.servers[1].cluster.id, job, null, { signal });
+    yield await response.catch((error) => Promise.reject(other ?? error));
+  });
+  const signals: AbortSignal[] = [];
+  w.servers[1].cluster.handle(job, ({ signal }) => new Promise(() => signals.push(signal)));
+  const stream = await w.wait(w.at(0).open(custom, null));
+  await w.h.clock.advance(100);
+  await stream.cancel();
+  await w.h.clock.advance(100);
+  expect([signals[0]?.aborted, w.servers[0].cluster.stats().handlersFailed]).toEqual([true, failures]);
+});
+
+test("a handler's own aborted request fails the reader", async () => {
+  const w = await streamWorld(1, async function* () {
+    const { cluster } = w.servers[0];
+    yield await cluster.request(cluster.id, defineRequest('job'), null, { signal: AbortSignal.abort() });
+  });
+  expect(await w.wait(collect(w.at(0).open(custom, null)).done)).toEqual(['ERR_HANDLER']);
 });
 
 test('a long error follows a chunk of the largest size', async () => {
