@@ -1,8 +1,10 @@
 /** What a server counts of its outgoing calls, and how their errors name them. */
 import { afterEach, describe, expect, test } from 'vitest';
+import { nameCall } from '../../../src/cluster/messaging/call-errors.js';
 import { CallCounter } from '../../../src/cluster/messaging/call-stats.js';
 import { ModuleCall } from '../../../src/cluster/module-host.js';
 import { type Cluster, defineRequest, GossipError, RequestError, type Schema } from '../../../src/index.js';
+import { TYPES } from '../../../src/messages/message-types.js';
 import { moduleRequest } from '../../../src/modules/wire-types.js';
 import { createTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { Harness, recorder } from '../../support/cluster-harness.js';
@@ -135,6 +137,17 @@ describe('the error of a request', () => {
   test('ignores a name that is not a string', async () => {
     const [a, b] = await two({ first: 'x' });
     expect((await failure(a.request(b.id, save, null))).message).toContain(`request "save" to ${b.id}: `);
+  });
+
+  test('does not show the name that a leaf chose', () => {
+    const leaf = { id: 'leaf', via: 'gateway', metadata: { name: 'billing-1' } };
+    const error = nameCall(new GossipError('ERR_TIMEOUT', 'late'), save, leaf);
+    expect(error).toMatchObject({ message: 'request "save" to leaf: late' });
+  });
+
+  test("is unchanged for the library's own requests", () => {
+    const error = new GossipError('ERR_TIMEOUT', 'late');
+    expect(nameCall(error, { type: TYPES.gateway.type }, { id: 'server' })).toBe(error);
   });
 
   test('says whether the request or the response was invalid', async () => {

@@ -1,5 +1,5 @@
 /** Requests with `cancellable: true`: a handler learns that its caller has gone. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import {
   type Cluster,
   type ClusterOptions,
@@ -11,6 +11,7 @@ import {
 } from '../../../src/index.js';
 import { TYPES } from '../../../src/messages/message-types.js';
 import { createGroup } from '../../../src/modules/group/index.js';
+import type { Core } from '../../../src/protocol/member.js';
 import { code, Harness, pair, recorder, settled } from '../../support/cluster-harness.js';
 
 const report = defineRequest<unknown, unknown>('report', { cancellable: true });
@@ -38,6 +39,15 @@ async function withLog(options: Partial<ClusterOptions> = {}) {
   const logger = recorder();
   const [h, a, b] = await pair({}, { logger, ...options });
   return { h, a, b, problems: () => logger.lines.filter((line) => /^(warn|error)/.test(line)) };
+}
+
+/** Passes a member a cancel for the latest request that it has received. */
+function cancelLatest(from: Cluster, to: Cluster) {
+  const { requests } = to.shell.core;
+  const messageId = requests.handling(requests.lastExchange)?.messageId as bigint;
+  const cancel = { messageId, messageType: TYPES.cancel.type, payload: new Uint8Array() };
+  requests.receive({ type: 'message', from: from.id, to: to.id, ...cancel });
+  to.shell.input({ type: 'flush-log' });
 }
 
 const states = (signals: AbortSignal[]) => signals.map((signal) => signal.aborted);
@@ -133,21 +143,10 @@ describe("a cancellable handler's signal", () => {
     const signals = hang(b);
     start(a, b);
     await h.clock.advance(10);
-    const { requests } = b.shell.core;
-    const messageId = requests.handling(requests.lastExchange)?.messageId as bigint;
-    const cancel = (from: Cluster) => {
-      const packet = {
-        type: 'message',
-        from: from.id,
-        to: b.id,
-        messageId,
-        messageType: TYPES.cancel.type,
-        payload: new Uint8Array(),
-      } as const;
-      b.shell.input({ type: 'packet', packet, source: { reliable: true } });
-      return states(signals);
-    };
-    expect([cancel(c), cancel(a)]).toEqual([[false], [true]]);
+    cancelLatest(c, b);
+    expect(states(signals)).toEqual([false]);
+    cancelLatest(a, b);
+    expect(states(signals)).toEqual([true]);
   });
 
   test('requests from and to a leaf are not cancelled', async () => {
@@ -158,12 +157,26 @@ describe("a cancellable handler's signal", () => {
     const calls = [start(leaf, server), start(server, leaf)];
     await h.clock.advance(500);
     for (const call of calls) call.abort();
+    cancelLatest(leaf, server);
     await h.clock.advance(500);
     expect(states([...atServer, ...atLeaf])).toEqual([false, false]);
     expect(leaf.stats().payloadsNotDecoded ?? 0).toBe(0);
     await h.within(leaf.leave({ timeoutMs: 0 }), 5000);
     await h.until(() => server.member(leaf.id)?.state !== 'alive', 5000);
     expect(states(atServer)).toEqual([false]);
+  });
+
+  test("no cancel goes to another gateway's leaf", async () => {
+    const { h, a, b } = await withLog();
+    const leaf = await h.leafAt(b, { expose: [{ request: report, receiveOnly: true }] });
+    const signals = hang(leaf);
+    await h.until(() => !!a.member(leaf.id), 5000);
+    const call = start(a, leaf);
+    await h.clock.advance(500);
+    const queued = vi.spyOn((a.shell.core as Core).delivery, 'add');
+    call.abort();
+    await h.clock.advance(10);
+    expect([states(signals), queued.mock.calls.length]).toEqual([[false], 0]);
   });
 });
 
