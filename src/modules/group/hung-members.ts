@@ -27,7 +27,14 @@ export class HungMembers {
     else this.#timedOut.add(id);
   }
 
-  /** Its handler has responded in time, or it has left the group. */
+  /** Its handler has responded in time. @param others - as for {@link comesLast}. */
+  responded(id: MemberId, others: number): void {
+    // The common cause may have ended, so the others get their next call now.
+    if (this.#pausedUntilMs.has(id) && this.#isCommon(others))
+      for (const other of this.#pausedUntilMs.keys()) this.#pausedUntilMs.set(other, this.clock.now());
+    this.forget(id);
+  }
+
   forget(id: MemberId): void {
     this.#timedOut.delete(id);
     this.#pausedUntilMs.delete(id);
@@ -39,8 +46,12 @@ export class HungMembers {
    */
   comesLast(id: MemberId, isBusy: boolean, others: number): boolean {
     const untilMs = this.#pausedUntilMs.get(id);
-    // If most members time out, the cause is probably common, and the rest could not take all calls.
-    if (untilMs === undefined || this.#pausedUntilMs.size > others / 2) return false;
+    if (untilMs === undefined || this.#isCommon(others)) return false;
     return isBusy || this.clock.now() < untilMs;
+  }
+
+  /** If most members time out, the cause is probably common, and the rest could not take all calls. */
+  #isCommon(others: number): boolean {
+    return this.#pausedUntilMs.size > others / 2;
   }
 }

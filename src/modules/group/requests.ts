@@ -199,10 +199,10 @@ export class GroupRequests {
     this.#pending.set(member.id, pending.add(giveUp));
     try {
       const response = await call.attempt(member, { ...options, signal: attempt.signal });
-      this.#hung.forget(member.id);
+      this.#hung.responded(member.id, this.#others);
       return response;
     } catch (error) {
-      if (error instanceof RequestError) this.#hung.forget(member.id);
+      if (error instanceof RequestError) this.#hung.responded(member.id, this.#others);
       else if (isOf(error, 'ERR_TIMEOUT') && this.members.has(member.id))
         this.#hung.timedOut(member.id, options.timeoutMs ?? settingsOf(this.cluster).requestTimeoutMs);
       throw why ?? error;
@@ -213,10 +213,12 @@ export class GroupRequests {
     }
   }
 
-  readonly #comesLast = ({ id, state }: Member): boolean => {
-    const others = this.members.size - Number(this.members.has(this.cluster.id));
-    return state !== 'alive' || this.#hung.comesLast(id, this.#pending.has(id), others);
-  };
+  readonly #comesLast = ({ id, state }: Member): boolean =>
+    state !== 'alive' || this.#hung.comesLast(id, this.#pending.has(id), this.#others);
+
+  get #others(): number {
+    return this.members.size - Number(this.members.has(this.cluster.id));
+  }
 
   /** A member is no longer in the group. */
   forget(id: MemberId): void {

@@ -165,3 +165,12 @@ test('under 5 % of a minute of calls wait for it', async () => {
   expect(new Set(await h.within(Promise.all(calls), 1000))).toEqual(new Set([1, 2]));
   expect(runs[0]).toBeLessThan(0.05 * 6000);
 }, 30_000);
+
+test('all get their share again after a common stall', async () => {
+  const { h, handlers, runs, call } = await hungFleet(4, 4);
+  for (const _ of range(2)) await h.within(call(), 1000);
+  handlers.fill(() => 0);
+  runs.fill(0);
+  for (const _ of range(40)) await h.within(call(), 0);
+  expect(runs).toEqual([10, 10, 10, 10]);
+});
