@@ -5,6 +5,8 @@ import type { Member } from '../index.js';
 export class RoutedCall<A> extends ModuleCall<A> {
   /** The member that an error would be about now. */
   member: Member | undefined;
+  /** While it waits for its next attempt: why the last one failed. */
+  waitsAfter: unknown;
 
   /** Counts the result of all attempts, and names the call in its error. */
   async finish(attempts: Promise<A>): Promise<A> {
@@ -13,7 +15,7 @@ export class RoutedCall<A> extends ModuleCall<A> {
       this.succeeded();
       return response;
     } catch (error) {
-      this.failed(error);
+      this.failed(error, this.waitsAfter);
       throw this.named(error, this.member);
     }
   }

@@ -87,6 +87,22 @@ test('a call that is aborted between rounds names no member', async () => {
   await expect(h.within(response, 0)).rejects.toMatchObject({ message, cause: 'enough' });
 });
 
+test('calls that are aborted while they find no member are reported', async () => {
+  const { h, api } = await fleet(1);
+  const stop = new AbortController();
+  const group = createGroup(api, { tag: 'wroker' });
+  const calls = Promise.allSettled(
+    range(10).map(() => group.requestAny(work, 1, { waitMs: 5000, signal: stop.signal })),
+  );
+  await h.clock.advance(500);
+  stop.abort();
+  await h.within(calls, 0);
+  expect(api.callStats()).toEqual([{ request: 'work', calls: 10, failures: { ERR_ABORTED: 10 } }]);
+  expect(api.shell.calls?.counter.missing(h.clock.now())).toMatchObject([
+    { tag: 'wroker', code: 'ERR_UNKNOWN_MEMBER' },
+  ]);
+});
+
 test('group.request names and counts each member', async () => {
   const { h, api, group, workers } = await fleet(2);
   workers[0].handle(work, () => 1);

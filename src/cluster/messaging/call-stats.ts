@@ -83,12 +83,13 @@ export class CallCounter {
     if (target && this.#misses.size > 0) this.#misses.delete(idOf(target));
   }
 
-  failed(request: RequestName, error: unknown, target?: CallTarget): void {
+  /** @param reason - what `doctor` reports. It differs for a call that was aborted while it waited for a member. */
+  failed(request: RequestName, error: unknown, target?: CallTarget, reason = error): void {
     if (!isApplicationRequest(request)) return;
     const row = this.#row(request);
-    const code = codeOf(error);
+    const [counted, code] = [codeOf(error), codeOf(reason)];
     const failure = { request: String(keyOf(request)), code, atMs: this.clock.now(), index: row.calls++, target };
-    row.failures[code] = (row.failures[code] ?? 0) + 1;
+    row.failures[counted] = (row.failures[counted] ?? 0) + 1;
     keep(row.recent, failure);
     if (!target) return;
     const id = idOf(target);

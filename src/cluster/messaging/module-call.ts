@@ -37,8 +37,9 @@ export class ModuleCall<A> implements TakenData {
     this.cluster.shell.calls?.counter.succeeded(this.request, this.target);
   }
 
-  failed(error: unknown): void {
-    this.cluster.shell.calls?.counter.failed(this.request, error, this.target);
+  /** @param reason - the failure that the call was waiting out when `error` ended it. */
+  failed(error: unknown, reason?: unknown): void {
+    this.cluster.shell.calls?.counter.failed(this.request, error, this.target, reason);
   }
 
   /** The error for the application: it names the request, the role or ring, and the member that caused it. */

@@ -58,9 +58,11 @@ export class WaitingCalls implements Arrivals {
     try {
       for (let pauseMs = PAUSE_MS_MIN; ; pauseMs = Math.min(pauseMs * 2, PAUSE_MS_MAX)) {
         try {
+          call.waitsAfter = undefined;
           return await round(search);
         } catch (error) {
           if (!isOf(error, ...UNAVAILABLE) || search.isOver()) throw error;
+          call.waitsAfter = error;
         }
         call.member = undefined;
         this.#check(signal);
