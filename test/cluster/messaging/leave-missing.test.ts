@@ -24,6 +24,7 @@ async function setUp() {
     return message && message.messageId === first ? void held.push(one) : input(one);
   };
   const overtake = async () => {
+    first = undefined;
     for (const text of ['first', 'second']) {
       await sender.broadcast(chat, text);
       await h.clock.advance(5);
@@ -71,6 +72,23 @@ test('it also waits for one that is overtaken while modules close', async () => 
   arrive();
   await h.within(left, 1000);
   expect(seen).toEqual(['first', 'second']);
+});
+
+test('it delivers before modules close, and waits only once', async () => {
+  const { h, leaver, seen, overtake, leave } = await setUp();
+  leaver.shell.extend({
+    finish: () => {
+      seen.push('closing');
+      return new Promise<void>((resolve) => h.clock.schedule(100, resolve));
+    },
+  });
+  await overtake();
+  const left = leave();
+  await h.clock.advance(550);
+  expect(seen).toEqual(['gap', 'second', 'closing']);
+  await overtake();
+  expect(await h.within(left, 1000)).toBeLessThan(650);
+  expect(seen.at(-1)).toBe('second');
 });
 
 test('it does not wait when nothing is missing', async () => {

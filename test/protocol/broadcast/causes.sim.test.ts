@@ -82,6 +82,18 @@ test('a cause is copied only once by each sender', 1, (seed) => {
   expect(total(sim, 'duplicates') - before).toBe(10);
 });
 
+test('a cause is copied only once on each link', 3, (seed) => {
+  const sim = warm(seed, 3);
+  const before = sim.stats(2).duplicates ?? 0;
+  sim.broadcast(0, [0]);
+  for (const n of upTo(4)) {
+    sim.run(5);
+    sim.broadcast(1, [n, new Uint8Array(LARGE)]);
+  }
+  sim.run(100);
+  expect((sim.stats(2).duplicates ?? 0) - before).toBeLessThanOrEqual(1);
+});
+
 test('copies count toward the limit of one hop', 1, (seed) => {
   const sim = warm(seed, 12);
   expect(chains(sim, [900, 900])).toBe(0);
