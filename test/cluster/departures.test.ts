@@ -266,8 +266,10 @@ test('leave() runs the handlers of broadcasts that wait', async () => {
     await a.broadcast(note, text);
     await h.clock.advance(2);
   }
+  // It cannot ask for the lost one either, and waits 500 ms for it.
+  vi.spyOn(b.shell.framer.transport, 'send').mockResolvedValue();
   const atEnd = b.leave().then(() => [...seen]);
-  expect(await h.within(atEnd, 200)).toEqual(['gap', 'waiting']);
+  expect(await h.within(atEnd, 700)).toEqual(['gap', 'waiting']);
 });
 
 test.each(['before', 'during'])('a member answers for what it confirmed %s its hand-off', async (when) => {
