@@ -184,9 +184,11 @@ for (const sender of ['busy', 'quiet', 'crashed']) {
       sim.run(cutMs);
       sim.heal();
       sim.run(90_000);
-      if (sender !== 'busy') expect(gaps(sim, leaf)).toBe(0);
+      // Nobody can tell when the crashed one ended, so both leaves may lack its broadcasts.
+      const ended = Number(sender === 'crashed');
+      if (sender !== 'busy') expect(gaps(sim, leaf)).toBe(ended);
       else if (received(sim, leaf) < 13) expect(gaps(sim, leaf), `cut for ${cutMs} ms`).toBe(1);
-      expect(gaps(sim, newcomer)).toBe(0);
+      expect(gaps(sim, newcomer)).toBe(ended);
     }
   });
 }
