@@ -199,6 +199,8 @@ export class Application {
   isStopping = false;
   /** What the name in the `join` option resolves to. */
   dns = (): readonly Host[] => this.servers.filter(({ isRunning }) => isRunning);
+  /** The servers to which the load balancer sends browsers. */
+  balanced = (): readonly Server[] => this.servers.filter(({ isActive, gateway }) => isActive && gateway);
   #connections = 0;
 
   constructor(
@@ -321,7 +323,7 @@ export class Application {
   #access(browser: Process) {
     let deadEnds = 0;
     const route = () => {
-      const ready = this.servers.filter(({ isActive, gateway }) => isActive && gateway);
+      const ready = this.balanced();
       const server = ready[this.#connections++ % ready.length];
       // A browser cannot choose its server. It must survive one attempt that a partition blocks, but more in a row cut it off.
       deadEnds = server && !this.world.passes(browser, server) ? deadEnds + 1 : 0;

@@ -1,29 +1,8 @@
 /** Replicas on a backend. `SEEDS=n` runs that many of each test, from `FROM=n` on, and lists all that fail. */
-import { expect, test } from 'vitest';
-import { RUN_SEED, tries } from '../../support/effort.js';
+import { test } from 'vitest';
 import { BACKEND_FAULTS, CHANGES, randomFaults } from './backends/faults.js';
 import { runJobs, runOnRelay } from './backends/scenarios.js';
-
-const { SEED, SEEDS } = process.env;
-const NO_TIMEOUT = 0;
-
-function sample(name: string, seeds: number, run: (seed: number) => Promise<void>): void {
-  test(
-    name,
-    async ({ task }) => {
-      if (SEED) return run(RUN_SEED);
-      const failures: string[] = [];
-      const all = Array.from({ length: Number(SEEDS ?? tries(seeds)) }, (_, n) => RUN_SEED + n);
-      for (const seed of all)
-        await run(seed).catch(({ message }) => {
-          failures.push(`SEED=${seed} ${message.split('\n')[0]}`);
-          console.log(failures.at(-1));
-        });
-      expect(failures.length, `replay one with: SEED=n LOG=1 npx vitest run ${task.file.name} -t '${name}'`).toBe(0);
-    },
-    NO_TIMEOUT,
-  );
-}
+import { sample } from './sample.js';
 
 sample('jobs stay safe and resume in time', 30, (seed) => runJobs(seed, randomFaults));
 

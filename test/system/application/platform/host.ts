@@ -19,6 +19,8 @@ export class World {
   readonly hosts: Host[] = [];
   /** Each set is cut off from the other hosts. */
   readonly partitions = new Set<ReadonlySet<Host>>();
+  /** Each tells whether it blocks the path between two hosts. */
+  readonly cuts = new Set<(from: Host, to: Host) => boolean>();
   /** Addresses of TCP load balancers, each with the function that picks the host for a connection. */
   readonly balancers = new Map<string, (from: Host) => Host>();
   /** All that the hosts have sent. */
@@ -35,6 +37,7 @@ export class World {
 
   passes(from: Host, to: Host): boolean {
     for (const side of this.partitions) if (side.has(from) !== side.has(to)) return false;
+    for (const blocks of this.cuts) if (blocks(from, to)) return false;
     return !from.isOff && !to.isOff;
   }
 
