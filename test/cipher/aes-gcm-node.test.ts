@@ -26,6 +26,19 @@ test('a new primary key replaces the prepared encryption', async () => {
   expect(aesGcm([NEW]).open(cipher.seal(TEXT, HEAD) as Uint8Array, HEAD)).toEqual(TEXT);
 });
 
+test('the trial uses neither random values nor the real key', () => {
+  const [random, begun] = [vi.spyOn(crypto, 'randomFillSync'), vi.spyOn(crypto, 'createCipheriv')];
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    random.mockRestore();
+    begun.mockRestore();
+    syncBuiltinESMExports();
+  });
+  aesGcm([NEW]);
+  expect(random).not.toHaveBeenCalled();
+  expect(begun.mock.calls.map(([, key]) => (key as crypto.KeyObject).export())).toEqual([Buffer.alloc(NEW.length)]);
+});
+
 test.each([
   ['refuses the key', 'createCipheriv', () => assert.fail('no such algorithm'), 'no such algorithm'],
   ['does not check the tag', 'final', () => Buffer.alloc(0), 'accepts modified packets'],
