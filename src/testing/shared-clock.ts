@@ -14,6 +14,8 @@ const SUBSTITUTE_MS = Date.UTC(2026, 0, 1);
 const WEEK_MS = 7 * 24 * 3_600_000;
 /** `Date` counts whole milliseconds, so the platform's `epochMs` seems to fall by less than this. */
 const JITTER_MS = 2;
+/** How often `advance` waits for real work after a timer, because traffic may never end. Source: eight round trips. */
+const WAITS_MAX = 32;
 
 interface Timer {
   /** When it is due, in the members' time. That falls for a lock's timer while their time stops. */
@@ -97,7 +99,9 @@ export class SharedTime {
 
   async #settle(): Promise<void> {
     await realTurn();
-    for (let work = this.work(); work.length > 0; work = this.work()) {
+    for (let waits = 0; waits < WAITS_MAX; waits++) {
+      const work = this.work();
+      if (work.length === 0) return;
       await Promise.allSettled(work);
       await realTurn();
     }

@@ -52,6 +52,19 @@ test('time stands still while WebCrypto encrypts a packet', async () => {
   expect(times).toEqual([times[0], expect.closeTo(times[0] as number)]);
 });
 
+test('advance ends while encrypted requests never pause', async () => {
+  const { members, advance } = await start(2, { cipher: aesGcm([new Uint8Array(32)]) });
+  const echo = defineRequest('echo');
+  members[1].handle(echo, () => null);
+  let hasEnded = false;
+  const advanced = advance(100).then(() => {
+    hasEnded = true;
+  });
+  for (let count = 0; count < 1000 && !hasEnded; count++) await members[0].request(members[1].id, echo, null);
+  expect(hasEnded).toBe(true);
+  await advanced;
+});
+
 describe.each(Object.entries(TIMERS))('with %s timers', (_, install) => {
   test('a leader and a cron job survive a crash', async () => {
     install();
