@@ -26,7 +26,7 @@ interface LeaderRow {
   readonly voters: readonly string[];
 }
 
-export interface CallRow {
+interface CallRow {
   readonly request: string;
   readonly calls: number;
   /** The most frequent first. */
