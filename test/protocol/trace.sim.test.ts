@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 896bae2a16f4c180, told dbc53fc9, counters 3d9579c2"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames f2b4ea7e300f96f2, told f550703e, counters ea064d2f"`);
 });
 
 test('Go peers among members', () => {
@@ -63,7 +63,7 @@ test('Go peers among members', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 9073d066bad24a06, told 1e8ea911, counters 7b800e49"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 224af27d480cac9c, told 1e8ea911, counters 7b800e49"`);
 });
 
 test('leaves whose gateway dies', () => {
@@ -75,5 +75,5 @@ test('leaves whose gateway dies', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 78ccff57ce6a5f8b, told c2f132f3, counters 51843251"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 9e6d2cd24002ab5c, told c2f132f3, counters 51843251"`);
 });

@@ -1,2 +1,2 @@
 /** See `trace.ts`; written by `npx vitest run test/protocol/trace.sim.test.ts -u`. */
-export const TRACE_HASH = '2caf4c62f2cf284e';
+export const TRACE_HASH = '32c95fd0eb4cf765';
