@@ -187,7 +187,7 @@ test("a public table stays public until the guide's SQL moves it", async () => {
   await sql('drop table public.isogossip');
   const version = await database.write('locks', undefined, 'held');
   expect(await schemas()).toEqual(['public']);
-  await sql(/```sql\n(.*?)```/s.exec(readFileSync('docs/upgrading.md', 'utf8'))?.[1] ?? '');
+  await sql(/```sql\n(.*?)```/s.exec(readFileSync('docs/upgrading-older.md', 'utf8'))?.[1] ?? '');
   expect(await database.write('locks', version, 'renewed')).toBeDefined();
   expect([await stored(url), await schemas()]).toEqual(['renewed', ['isogossip']]);
 });

@@ -163,7 +163,7 @@ describe('user pages', () => {
     pages.filter((page) => !forContributors.test(page) && pattern.test(textOf(page)));
 
   test('only the upgrade guide names commits', () => {
-    expect(matching(/\b(?=[a-f]*\d)(?=\d*[a-f])[\da-f]{7}\b/)).toEqual(['docs/upgrading.md']);
+    expect(matching(/\b(?=[a-f]*\d)(?=\d*[a-f])[\da-f]{7}\b/)).toEqual(['docs/upgrading-older.md']);
   });
 
   test('no page has source notes or raw test titles', () => {

@@ -103,7 +103,7 @@ await describeReleases(
       await expect(old?.load()).rejects.toMatchObject({ code: 'ERR_STORAGE' });
       expect(written.equals(await readFile(path))).toBe(true);
 
-      const guide = await readFile(new URL('../../../docs/upgrading.md', import.meta.url), 'utf8');
+      const guide = await readFile(new URL('../../../docs/upgrading-older.md', import.meta.url), 'utf8');
       const [, script = ''] = /## Rolling a voter back.*?```ts\n(.*?)```/s.exec(guide) ?? [];
       const input = script.replace("'/var/lib/compactor/voter'", JSON.stringify(path));
       execFileSync(process.execPath, ['--input-type=module'], { input });
