@@ -119,15 +119,41 @@ test('a server that returns causes no gap, also later', 5, (seed) => {
   expect(sim.losses).toEqual([]);
 });
 
-test('a cut-off server that restarts with its id causes a gap', 5, (seed) => {
-  const { sim, gaps, cutOff } = start(seed);
-  cutOff();
-  sim.crash(2, 'silent');
+test('a change of metadata after a return causes no gap', 5, (seed) => {
+  const { sim, cutOff } = start(seed);
+  cutOff(5000);
   sim.heal();
+  until(sim, () => allSee(sim, 2, 'alive'), MINUTE_MS);
+  sim.setMetadata(2, { load: 1 });
+  sim.run(10_000);
+  expect(sim.losses).toEqual([]);
+});
+
+for (const hasMetadata of [false, true]) {
+  test(`a cut-off server that restarts with its id${hasMetadata ? ' and metadata' : ''} causes a gap`, 5, (seed) => {
+    const { sim, gaps, cutOff } = start(seed);
+    cutOff();
+    sim.crash(2, 'silent');
+    sim.heal();
+    sim.restart(2);
+    if (hasMetadata) sim.setMetadata(2, { load: 1 });
+    sim.join(2, 0);
+    sim.run(10_000);
+    expect([gaps(0), gaps(1)]).toEqual([[2], [2]]);
+  });
+}
+
+test('a restart causes a gap if its record follows its state', 5, (seed) => {
+  const { sim, gaps, core, cutOff } = start(seed);
+  cutOff();
   sim.restart(2);
+  const { id, incarnation } = core(2).self;
+  sim.inject(0, { type: 'news', from: sim.id(1), news: [{ kind: 'state', id, incarnation, state: 'alive', by: id }] });
+  expect([sim.state(0, 2), gaps(0)]).toEqual(['alive', []]);
+  sim.heal();
   sim.join(2, 0);
   sim.run(10_000);
-  expect([gaps(0), gaps(1)]).toEqual([[2], [2]]);
+  expect(gaps(0)).toEqual([2]);
 });
 
 for (const isLate of [false, true]) {
