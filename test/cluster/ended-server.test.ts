@@ -1,6 +1,6 @@
 /** What the application sees of a server that sends while it is cut off, and then ends. */
 import { expect, onTestFinished, test } from 'vitest';
-import { type Cluster, defineMessage } from '../../src/index.js';
+import { type Cluster, defineMessage, GossipError } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
 
@@ -86,4 +86,20 @@ test('the last server does not warn while the seed is stale', async () => {
   await during(a.broadcast(chat, 1));
   await cluster.advance(60_000);
   expect([warnings, a.stats().broadcastGaps]).toEqual([[], 0]);
+});
+
+test('a server warns of a silent address, but not a refusing one', async () => {
+  const { cluster, members, warnings, during } = await start(2);
+  const [a, b] = members;
+  a.shell.options.transport.lookup = async () => [a.address, b.address];
+  const cause = Object.assign(new Error('refused'), { code: 'ECONNREFUSED' });
+  a.shell.options.transport.send = () => Promise.reject(new GossipError('ERR_UNREACHABLE', 'refused', { cause }));
+  await cluster.crash(b);
+  await cluster.advance(10_000);
+  await during(a.broadcast(chat, 1));
+  await cluster.advance(60_000);
+  expect(warnings).toEqual([]);
+  a.shell.options.transport.send = async () => {};
+  await cluster.advance(60_000);
+  expect(warnings).toHaveLength(1);
 });
