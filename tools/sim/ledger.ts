@@ -54,6 +54,8 @@ export class Ledger {
   readonly #sentAt = new Map<number, { life: number; time: bigint; before: bigint }>();
   /** The broadcasts that a leaf may drop because it has forgotten their sender, as ranges of message numbers. */
   readonly #forgotten: { leaf: number; sender: number; after: number; until: number }[] = [];
+  /** The server processes that have ended, and who has reported each. */
+  readonly #ends: { member: number; wasSilent: () => boolean; reporters: Set<string> }[] = [];
   #lastSent = 0;
   #members: readonly number[] = [];
 
@@ -147,9 +149,28 @@ export class Ledger {
     if (this.sim.at(member).core instanceof Core) this.#left.set(`${member} ${life}`, hasWarned);
   }
 
+  /** A server's process has ended. @param wasSilent - whether a fault may have hidden that from another, so far. */
+  ended(member: number, wasSilent: () => boolean): void {
+    if (member < V1_FROM && this.sim.at(member).core instanceof Core)
+      this.#ends.push({ member, wasSilent, reporters: new Set() });
+  }
+
+  /** Each process may report each silent end once. Leaves name no sender, and repeat it for each gateway. */
+  #takesEnd(at: number, origin: number | undefined): boolean {
+    const { core, life } = this.sim.at(at);
+    const gateway = this.attachments.of(at).at(-1);
+    if ((origin === undefined) === core instanceof Core) return false;
+    const reporter = `${at} ${life} ${gateway?.gateway} ${gateway?.life}`;
+    const end = this.#ends.find(
+      ({ member, wasSilent, reporters }) => member === (origin ?? member) && !reporters.has(reporter) && wasSilent(),
+    );
+    end?.reporters.add(reporter);
+    return end !== undefined;
+  }
+
   lost({ at, atMs, kind, member, sends = [] }: Loss): void {
     if (kind === 'gap') this.#gapsMs.set(`${at} ${member ?? 'all'}`, atMs);
-    if (kind === 'gap' && !this.#mayReportGap(at, member)) {
+    if (kind === 'gap' && !this.#mayReportGap(at, member) && !this.#takesEnd(at, member)) {
       const text = `${at} has every broadcast of ${member ?? 'all members'}`;
       this.report({ rule: 'false-gap', text, members: member === undefined ? [at] : [at, member] });
     }

@@ -61,6 +61,20 @@ const DELIVERY_MS = 10_000;
 /** Every message is delivered or reported this long after the views are equal. Source: the longest timeouts in a row. */
 const REPORT_MS = 180_000;
 
+/** The faults that can make a probe fail without a refusal. */
+const SILENCING: readonly Step['do'][] = [
+  'suspend',
+  'slow',
+  'cut',
+  'deafen',
+  'flip-flop',
+  'partition',
+  'network',
+  'links',
+  'throttle',
+  'proxy',
+];
+
 /** Runs a plan. The same plan gives the same run, on every machine. */
 export function runPlan(plan: Plan, options: RunOptions = {}): Run {
   return new Runner(plan, options).run();
@@ -102,6 +116,7 @@ class Runner {
       },
       onGone: (member, how) => {
         if (how !== 'left') this.#checker.gone(member);
+        this.#ended(member, how === 'silent');
         this.#meter.gone(member, how);
       },
       onLeft: (member, life, hasWarned) => {
@@ -136,6 +151,18 @@ class Runner {
     const isRecentStart = (step: Step) =>
       (step.do === 'restart' || step.do === 'crash') && nowMs < step.atMs + (step.forMs ?? 0) + REJOIN_MS;
     return (isBehind || past.some((step) => step.do === 'set-clock')) && past.some(isRecentStart);
+  }
+
+  #ended(member: number, isSilent: boolean): void {
+    const { nowMs } = this.#world.sim;
+    this.#ledger.ended(member, () => isSilent || this.#hadSilence(nowMs));
+  }
+
+  /** Whether a fault may have made a probe fail, since shortly before this time. */
+  #hadSilence(sinceMs: number): boolean {
+    const [fromMs, nowMs] = [sinceMs - this.#bounds.recoveryMs - this.#startMs, this.#world.sim.nowMs - this.#startMs];
+    const isThen = ({ atMs, forMs = Infinity }: Step) => atMs <= nowMs && atMs + forMs >= fromMs;
+    return loses(this.plan.network) || this.plan.steps.some((step) => SILENCING.includes(step.do) && isThen(step));
   }
 
   #facts(): Facts {
@@ -200,6 +227,7 @@ class Runner {
       const { atMs, do: what, ...rest } = step;
       this.#note('member' in step ? [step.member] : [], `${what} ${JSON.stringify(rest)}`);
       if (step.do === 'forget') this.#ledger.forgets(step.member, step.about);
+      if (step.do === 'restart') this.#ended(step.member, false);
       this.#world.perform(step);
     });
   }

@@ -49,6 +49,19 @@ test.each([
   expect(found).toEqual(['out-of-order']);
 });
 
+test('the end of a server excuses one gap, if it was silent', () => {
+  const { ledger, found, gap } = start();
+  ledger.ended(1, () => false);
+  ledger.ended(SERVER, () => true);
+  gap(0, SERVER);
+  gap(LEAF);
+  expect(found).toEqual([]);
+  gap(0, SERVER);
+  gap(0, 1);
+  gap(LEAF);
+  expect(found).toEqual(Array(3).fill('false-gap'));
+});
+
 test('a leaf that lacks nothing only repeats gaps', () => {
   const { sim, ledger, found, send, gap } = start();
   send(1, SERVER);

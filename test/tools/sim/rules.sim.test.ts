@@ -6,6 +6,7 @@ import { Order } from '../../../src/protocol/broadcast/order.js';
 import { DeadMembers } from '../../../src/protocol/failure/dead-members.js';
 import { Prober } from '../../../src/protocol/failure/probe.js';
 import { ProbeOrder } from '../../../src/protocol/failure/probe-order.js';
+import { Doubts } from '../../../src/protocol/membership/doubts.js';
 import { Simulation } from '../../../src/testing/simulation.js';
 import { boundsOf } from '../../../tools/sim/bounds.js';
 import { Health } from '../../../tools/sim/health.js';
@@ -418,6 +419,8 @@ describe('a broken protocol is found', () => {
 
   test('without probes of dead members, a partition never heals', () => {
     vi.spyOn(DeadMembers.prototype, 'start').mockReturnValue(undefined);
+    // A server in doubt is dialled too.
+    vi.spyOn(Doubts.prototype, 'changed').mockReturnValue(undefined);
     expect(found(planOf('partition', { members: 4, seed: 1 }))).toBe('no-convergence');
   });
 });
