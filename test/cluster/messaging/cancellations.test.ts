@@ -7,6 +7,7 @@ import {
   defineRequest,
   defineStream,
   GossipError,
+  RequestError,
   type RequestType,
 } from '../../../src/index.js';
 import { TYPES } from '../../../src/messages/message-types.js';
@@ -100,15 +101,18 @@ describe("a cancellable handler's signal", () => {
     expect(b.stats().handlersFailed).toBe(0);
   });
 
-  test('a caller that was wrongly declared dead gets a response', async () => {
+  test.each([
+    ['ERR_UNREACHABLE', undefined],
+    ['ERR_ABORTED', () => new RequestError('ERR_ABORTED', "the handler's own code")],
+  ])('a caller that was wrongly declared dead gets %s', async (expected, errorOf) => {
     const { h, a, b } = await withLog();
-    hang(b);
+    hang(b, report, errorOf);
     const call = start(a, b);
     await h.clock.advance(10);
     const { core } = b.shell;
     core.requests.changed({ ...core.members.get(a.id), id: a.id, state: 'dead' } as never);
     b.shell.input({ type: 'flush-log' });
-    expect(await h.within(call.result, 100)).toBe('ERR_UNREACHABLE');
+    expect(await h.within(call.result, 100)).toBe(expected);
   });
 
   test.each([
