@@ -103,6 +103,26 @@ test('calls that are aborted while they find no member are reported', async () =
   ]);
 });
 
+test("aborted calls that wait for an owner's handler are reported", async () => {
+  const { h, api, workers } = await fleet(1);
+  createRing(workers[0], { tag: 'worker' });
+  const call = CALLERS.ring(api, 'worker');
+  const abortTen = async (meanwhile = () => {}) => {
+    const stop = new AbortController();
+    const calls = Promise.allSettled(range(10).map(() => call(work, { signal: stop.signal })));
+    await h.clock.advance(500);
+    meanwhile();
+    await h.clock.advance(1000);
+    stop.abort();
+    await h.within(calls, 0);
+    return api.shell.calls?.counter.missing(h.clock.now());
+  };
+  expect(await abortTen()).toMatchObject([{ kind: 'ring', tag: 'worker', code: 'ERR_NO_HANDLER' }]);
+  expect(api.callStats()).toEqual([{ request: 'work', calls: 10, failures: { ERR_ABORTED: 10 } }]);
+  // These calls have found a handler before they are aborted.
+  expect(await abortTen(() => void workers[0].handle(work, never))).toEqual([]);
+});
+
 test('group.request names and counts each member', async () => {
   const { h, api, group, workers } = await fleet(2);
   workers[0].handle(work, () => 1);

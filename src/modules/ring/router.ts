@@ -91,6 +91,7 @@ export class RingRouter {
         const payload = tracer.addContext?.(owner.id, call.payload, call.context) ?? call.payload;
         const request = { messageType: call.request.type, payload, isCancellable: call.request.cancellable };
         const wrapped = mode === 'open' ? wire.wrap('call', slot, request) : request;
+        call.waitsAfter = undefined;
         try {
           const sent = wire.send(owner.id, wrapped, Math.ceil(deadlineMs - clock.now()), signal);
           const response = await peers.track(owner.id, sent);
@@ -116,6 +117,7 @@ export class RingRouter {
         const why = `the owner ${current.id} is unreachable, or does not consider itself the owner`;
         throw missing ?? new GossipError('ERR_TIMEOUT', `the request did not run within ${timeoutMs} ms: ${why}`);
       }
+      call.waitsAfter = missing;
       if (pauseMs > 0) await this.#sleep(pauseMs, signal);
     }
   }
