@@ -23,7 +23,7 @@ A message costs time on every server that has a subscriber. So more servers help
 
 Sharded Socket.IO scales further than isogossip from about 16 servers. An isogossip server encrypts a message for every other server with subscribers, and tracks each acknowledgement so that it can replay the message. Socket.IO writes it to Redis once.
 
-Keep the [calls that reach every server](reference/limits.md#calls-that-reach-every-server), such as \`count\` and \`isOnline\`, out of code that runs for each message.`;
+Keep the [calls that reach every server](guide/channels.md#calls-that-reach-every-server), such as \`count\` and \`isOnline\`, out of code that runs for each message.`;
 
 /** The README has this too. */
 export function chatTable(rows) {

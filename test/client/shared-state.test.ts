@@ -393,6 +393,6 @@ test.each(['client', 'leaf'])('a ticket renewal sends a %s its state once', asyn
   browser.route.received.length = 0;
   await w.h.clock.advance(5000);
   const bytes = browser.route.received.reduce((sum, frame) => sum + frame.length, 0);
-  // docs/reference/limits.md states this size.
+  // docs/guide/channels.md states this size.
   expect([browser.route.connections, Math.floor(bytes / 1000), seen.length]).toEqual([2, 105, 1]);
 });
