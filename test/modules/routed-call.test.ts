@@ -68,6 +68,14 @@ test.each(KINDS)("a leaf's call to a %s names no server", async (kind) => {
   await expect(response).rejects.toEqual(code('ERR_HANDLER', RegExp(`^request "ask" to ${kind} "worker": (?!.*w-1)`)));
 });
 
+test("a client's error says that the response was invalid", async () => {
+  const w = await clientWorld(1);
+  w.servers[0].cluster.handle(ask, () => 1);
+  const refusing = { '~standard': { version: 1 as const, vendor: 'test', validate: () => ({ issues: [] }) } };
+  const response = w.wait(w.client('ada').request(defineRequest('ask', { response: refusing }), 1));
+  await expect(response).rejects.toEqual(code('ERR_INVALID_DATA', /^the response does not match/));
+});
+
 test('a call that succeeds after retries counts once', async () => {
   const { h, api, group, workers } = await fleet(2);
   const calls = [group.requestAny(work, 1, { waitMs: 5000 }), CALLERS.ring(api, 'worker')()];
