@@ -159,7 +159,7 @@ export class Ledger {
   #takesEnd(at: number, origin: number | undefined): boolean {
     const { core, life } = this.sim.at(at);
     const gateway = this.attachments.of(at).at(-1);
-    if ((origin === undefined) === core instanceof Core) return false;
+    if (origin !== undefined && !(core instanceof Core)) return false;
     const reporter = `${at} ${life} ${gateway?.gateway} ${gateway?.life}`;
     const end = this.#ends.find(
       ({ member, wasSilent, reporters }) => member === (origin ?? member) && !reporters.has(reporter) && wasSilent(),

@@ -111,8 +111,8 @@ test.each([3_600_000, -3_600_000])('setting the wall clock by %i ms moves no dea
     for (let n = 0; n < 20; n++) codes.add(await codeOf(cluster.request(to.cluster.id, wait, 100)));
     return [await late, [...codes]];
   });
-  // While its time follows the wall clock, a member uses the general path.
-  expect(outcome).toEqual({ result: [['ERR_TIMEOUT', 200], ['ok']], short: 1 });
+  // The short path stays in use while the member's time follows the wall clock.
+  expect(outcome).toEqual({ result: [['ERR_TIMEOUT', 200], ['ok']], short: 19 });
 });
 
 test('a request of a loan times out after a sleep', async () => {
