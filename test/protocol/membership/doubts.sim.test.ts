@@ -365,3 +365,36 @@ for (const [afterMs, expected] of [
     expect(gaps(0)).toEqual(expected);
   });
 }
+
+test('a restart that a summary reveals causes a gap', 5, (seed) => {
+  const { sim, gaps, core, cutOff } = start(seed);
+  cutOff();
+  sim.restart(2);
+  sim.setMetadata(2, { load: 1 });
+  const { id, incarnation, version } = core(2).self;
+  core(0).members.applyOpinion({ id, incarnation, version, state: 'alive' }, sim.id(1));
+  sim.heal();
+  sim.join(2, 0);
+  sim.run(10_000);
+  expect(gaps(0)).toEqual([2]);
+});
+
+test('an unlisted suspect that returns causes no gap', 5, (seed) => {
+  const { sim, dns, cutOff, lookUpNow } = start(seed, { timing: { suspicionMult: 60 } });
+  cutOff(5000);
+  dns.delete('m2');
+  lookUpNow();
+  expect(sim.state(0, 2)).toBe('suspect');
+  sim.heal();
+  sim.run(MINUTE_MS);
+  expect(sim.losses).toEqual([]);
+});
+
+test('a kill behind a slow link causes no gap', 10, (seed) => {
+  const { sim, dns } = start(seed, { network: { delayMs: 300 } });
+  sim.crash(2);
+  sim.run(MINUTE_MS);
+  dns.delete('m2');
+  sim.run(MINUTE_MS);
+  expect(sim.losses).toEqual([]);
+});
