@@ -160,7 +160,7 @@ class Runner {
 
   /** Whether a fault may have made a probe fail, since shortly before this time. */
   #hadSilence(sinceMs: number): boolean {
-    const [fromMs, nowMs] = [sinceMs - this.#bounds.recoveryMs - this.#startMs, this.#world.sim.nowMs - this.#startMs];
+    const [fromMs, nowMs] = [sinceMs - this.#bounds.illMs - this.#startMs, this.#world.sim.nowMs - this.#startMs];
     const isThen = ({ atMs, forMs = Infinity }: Step) => atMs <= nowMs && atMs + forMs >= fromMs;
     return loses(this.plan.network) || this.plan.steps.some((step) => SILENCING.includes(step.do) && isThen(step));
   }
@@ -228,6 +228,8 @@ class Runner {
       this.#note('member' in step ? [step.member] : [], `${what} ${JSON.stringify(rest)}`);
       if (step.do === 'forget') this.#ledger.forgets(step.member, step.about);
       if (step.do === 'restart') this.#ended(step.member, false);
+      // Removing a silent server counts as its end.
+      if (step.do === 'forget') this.#ended(step.about, false);
       this.#world.perform(step);
     });
   }
