@@ -398,3 +398,16 @@ test('a kill behind a slow link causes no gap', 10, (seed) => {
   sim.run(MINUTE_MS);
   expect(sim.losses).toEqual([]);
 });
+
+test('a reused address that stays listed and silent causes a gap', 5, (seed) => {
+  const { sim, dns, gaps, cutOff, lookUpNow } = start(seed, { listed: ['m0', 'm1'] });
+  sim.leave(2);
+  sim.run(2000);
+  cutOff();
+  dns.add('m2');
+  lookUpNow();
+  sim.run(8 * MINUTE_MS);
+  dns.delete('m2');
+  sim.run(2 * MINUTE_MS);
+  expect([gaps(0), gaps(1)]).toEqual([[undefined], [undefined]]);
+});
