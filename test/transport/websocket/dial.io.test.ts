@@ -10,6 +10,7 @@ import { createServer } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { assert, expect, test, vi } from 'vitest';
 import type Client from 'ws';
+import { isRefused } from '../../../src/base/errors.js';
 import { resolveLogger } from '../../../src/base/logger.js';
 import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
 import {
@@ -47,6 +48,12 @@ test('invalid options are rejected by name', () => {
     [{ advertise: 'ws://a/', idleTimeoutMs: -1 }, /idleTimeoutMs/],
   ];
   for (const [options, says] of bad) assert.throws(() => webSocketTransport(options), says);
+});
+
+test('a refused dial keeps its error code', async () => {
+  const [a, b] = [await member(), await member()];
+  await b.transport.close();
+  await expect(a.transport.send(b.address, new Uint8Array(4), SEND)).rejects.toSatisfy((error) => isRefused(error));
 });
 
 test('dials WebSocket URLs, in the native format only', async () => {
