@@ -1,5 +1,6 @@
 /** When a silent server, or a silent address in a seed, causes a gap. */
 import { expect } from 'vitest';
+import { GossipError, isRefused } from '../../../src/base/errors.js';
 import { NOBODY } from '../../../src/base/member-id.js';
 import type { Core } from '../../../src/protocol/member.js';
 import { createSimulation, type SimulatedGatewayOptions, type SimulationOptions } from '../../../src/testing/index.js';
@@ -328,6 +329,32 @@ test('a new address that only ever refuses causes no gap', 5, (seed) => {
   sim.run(MINUTE_MS);
   expect(sim.losses).toEqual([]);
 });
+
+for (const [name, pauseMs, expected] of [
+  ['failures during the backoff after a refusal cause no gap', 10_000, []],
+  ['prompt failures long after a refusal cause a gap', 10 * MINUTE_MS, [undefined]],
+] as const) {
+  test(name, 5, (seed) => {
+    const { sim, dns, gaps, lookUpNow, replace } = start(seed);
+    sim.crash(replace(3));
+    // Like the WebSocket transport, it does not dial again soon after a refusal.
+    const member = sim.at(0);
+    const input = member.input.bind(member);
+    let untilMs = 0;
+    member.input = (one) => {
+      if (one.type !== 'send-failed' || !isRefused(one.error)) return input(one);
+      if (sim.nowMs < untilMs) return input({ ...one, error: new GossipError('ERR_UNREACHABLE', 'not dialled') });
+      untilMs = sim.nowMs + pauseMs;
+      input(one);
+    };
+    dns.add('m3');
+    lookUpNow();
+    sim.run(2 * MINUTE_MS);
+    dns.delete('m3');
+    sim.run(MINUTE_MS);
+    expect(gaps(0)).toEqual(expected);
+  });
+}
 
 test('a new address that rejects the join causes no gap', 5, (seed) => {
   const { sim, dns, lookUpNow } = start(seed);
