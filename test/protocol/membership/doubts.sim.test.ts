@@ -438,3 +438,23 @@ test('a reused address that stays listed and silent causes a gap', 5, (seed) => 
   sim.run(2 * MINUTE_MS);
   expect([gaps(0), gaps(1)]).toEqual([[undefined], [undefined]]);
 });
+
+test('a stale address that is unlisted again is never doubted', 5, (seed) => {
+  const { sim, dns, gaps, lookUpNow, replace } = start(seed);
+  const brief = replace(3);
+  sim.run(5000);
+  sim.leave(brief);
+  sim.run(5000);
+  sim.partition([
+    [0, 1, 2],
+    [3, brief],
+  ]);
+  dns.add('m3');
+  lookUpNow();
+  dns.delete('m3');
+  for (const _ of upTo(8)) {
+    lookUpNow();
+    sim.run(MINUTE_MS);
+  }
+  expect([gaps(0), gaps(1)]).toEqual([[], []]);
+});
