@@ -1,7 +1,8 @@
 /** `send()` and `request()` between full members, when connections break and members go away. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { cutError } from '../../../src/base/cut.js';
 import { type Cluster, defineMessage, defineRequest, GossipError, type Schema } from '../../../src/index.js';
+import type { Core } from '../../../src/protocol/member.js';
 import { alone, code, Harness, pair, recorder, settled } from '../../support/cluster-harness.js';
 
 const note = defineMessage<unknown>(129);
@@ -196,6 +197,19 @@ describe('request', () => {
       from.shell.input({ type: 'disconnected', address: to.address });
     expect(await h.within(response, 100)).toBe(1);
     expect(runs).toBe(1);
+  });
+
+  test('handlers that run together share their packets of broadcasts', async () => {
+    const [h, a, b] = await pair();
+    const changed = defineMessage<unknown>('changed');
+    const seen = new Set<unknown>();
+    a.on(changed, ({ data }) => seen.add(data));
+    b.handle(echo, ({ data }) => void b.broadcast(changed, data));
+    const { cache } = (b.shell.core as Core).tree;
+    const add = vi.spyOn(cache, 'add');
+    const calls = count(30).map((n) => a.request(b.id, echo, n).then(() => seen.has(n)));
+    expect(await h.within(Promise.all(calls), 1000)).not.toContain(false);
+    expect(add.mock.calls.length).toBeLessThan(4);
   });
 
   test('survives a reset after a minute of silence', async () => {

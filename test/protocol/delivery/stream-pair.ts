@@ -102,6 +102,7 @@ export class End {
         doubt() {},
       },
       pings: { verify() {} },
+      tree: { isPushed: true, push() {} },
       mint: () => pair.mint(),
       send: (_, packet) => this.#transmit(packet as StreamPacket),
       streamed: ({ payload }, credit: OpenItem) => {
