@@ -212,6 +212,17 @@ describe('request', () => {
     expect(add.mock.calls.length).toBeLessThan(4);
   });
 
+  test("a response to the gateway's own leaf follows its broadcast", async () => {
+    const [h, a] = await alone();
+    const changed = defineMessage<unknown>('changed');
+    const leaf = await h.leafAt(a, { expose: [echo, changed] });
+    const seen = new Set<unknown>();
+    leaf.on(changed, ({ data }) => seen.add(data));
+    a.handle(echo, ({ data }) => void a.broadcast(changed, data));
+    const calls = count(30).map((n) => leaf.request(a.id, echo, n).then(() => seen.has(n)));
+    expect(await h.within(Promise.all(calls), 1000)).not.toContain(false);
+  });
+
   test('survives a reset after a minute of silence', async () => {
     const [h, a, b] = await pair({ requestTimeoutMs: 100_000 });
     b.handle(echo, () => new Promise((resolve) => h.clock.schedule(70_000, () => resolve('done'))));
