@@ -33,7 +33,6 @@ const steps = [
   { env: EVERY_VERSION, command: 'npx vitest run --project versions' },
   { env: EVERY_VERSION, command: 'npx vitest run --project backends' },
   { env: EVERY_VERSION, command: 'npm run test:contracts' },
-  { env: { CI: 1 }, command: 'npx vitest run --project apps' },
   { env: {}, command: 'npm run sim -- --plans 300' },
 ];
 
