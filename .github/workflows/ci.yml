@@ -74,4 +74,4 @@ jobs:
       - run: npm ci
       - run: node tools/smoke.mjs
       - run: npm test
-      - run: npx vitest run --project processes test/dashboard test/modules/store/file.io gateway/contract.io shared-tabs.io websocket/dial.io
+      - run: npx vitest run --project processes test/dashboard test/modules/store/file.processes gateway/contract shared-tabs websocket/dial

@@ -1,5 +1,5 @@
 /**
- * A program of its own for `leaks.io.test.ts`: two members exchange frames by each transport, close, and the process must
+ * A program of its own for `leaks.processes.test.ts`: two members exchange frames by each transport, close, and the process must
  * then end by itself. Prints one line; the HTTPS part trusts the test's certificate through NODE_EXTRA_CA_CERTS.
  */
 import { readFileSync } from 'node:fs';

@@ -1,5 +1,5 @@
 /**
- * A member in a process of its own for `processes.io.test.ts`: joins, takes a lock, says `got TOKEN`, writes `write TOKEN` again and again to
+ * A member in a process of its own for `lock.processes.test.ts`: joins, takes a lock, says `got TOKEN`, writes `write TOKEN` again and again to
  * what the lock protects, its standard output, and says `lost` when it knows that it has lost it.
  */
 import { createCluster } from '../../../src/index.js';

@@ -1,4 +1,4 @@
-/** The lock table, rule by rule; its laws are in `test/modules/lock/table-laws.test.ts`. */
+/** The lock table, rule by rule; its laws are in `test/modules/lock/table-laws.slow.test.ts`. */
 import { expect, test } from 'vitest';
 import { json } from '../../../src/codec/json.js';
 import { msgpack } from '../../../src/codec/msgpack.js';

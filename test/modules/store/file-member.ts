@@ -1,5 +1,5 @@
 /**
- * A program of its own for `file.io.test.ts`, to be killed: it writes into a store kept in a file as fast as it can, and prints
+ * A program of its own for `file.processes.test.ts`, to be killed: it writes into a store kept in a file as fast as it can, and prints
  * each number when it is safe.
  */
 import { createCluster } from '../../../src/index.js';

@@ -1,5 +1,5 @@
 /**
- * A member process for `evidence.io.test.ts`. It prints `ready`, binds when it reads a line on standard input, joins, prints `joined`, and
+ * A member process for `evidence.processes.test.ts`. It prints `ready`, binds when it reads a line on standard input, joins, prints `joined`, and
  * runs until it is killed.
  */
 import { createInterface } from 'node:readline';

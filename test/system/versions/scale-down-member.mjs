@@ -1,4 +1,4 @@
-/** A member of `scale-down.io.test.ts`. Its arguments are the URLs of a version's main and server entries, and a seed. */
+/** A member of `scale-down.versions.test.ts`. Its arguments are the URLs of a version's main and server entries, and a seed. */
 import { createInterface } from 'node:readline';
 
 const [main, server, ...join] = process.argv.slice(2);

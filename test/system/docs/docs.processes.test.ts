@@ -1,6 +1,6 @@
 /**
  * Promises of the README and the other pages that a machine can check: the quick start and the guide run as printed, commands work,
- * links lead somewhere. That code compiles is told by test/system/types/types.io.test.ts.
+ * links lead somewhere. That code compiles is told by test/system/types/types.processes.test.ts.
  */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
@@ -26,8 +26,8 @@ describe('code', () => {
   test('each block is of a language that some test reads', () => {
     const read: Record<string, string> = {
       '': 'a diagram or a layout',
-      ts: 'compiled by test/system/types/types.io.test.ts',
-      js: 'compiled by test/system/types/types.io.test.ts',
+      ts: 'compiled by test/system/types/types.processes.test.ts',
+      js: 'compiled by test/system/types/types.processes.test.ts',
       tsx: 'compiled by test/system/frameworks',
       bash: 'run below',
       ini: 'environment files of the commands below',

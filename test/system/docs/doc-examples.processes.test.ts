@@ -1,5 +1,5 @@
 /**
- * Each public function has an example in its docstring, which runs as it stands there. `test/system/types/types.io.test.ts` compiles the examples.
+ * Each public function has an example in its docstring, which runs as it stands there. `test/system/types/types.processes.test.ts` compiles the examples.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';

@@ -1,4 +1,4 @@
-/** What a login does to the things that only a leaf has. `test/client/reconnect.test.ts` has the shared cases. */
+/** What a login does to the things that only a leaf has. `test/client/reconnect.slow.test.ts` has the shared cases. */
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import type { GatewayInput } from '../../src/gateway/gateway.js';
 import { createCluster, defineMessage, defineRequest } from '../../src/index.js';

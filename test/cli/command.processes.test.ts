@@ -381,7 +381,7 @@ test('an invalid command gets an error with its ref', async () => {
 });
 
 describe('ends with 2 and one line', () => {
-  // parts.io.test.ts covers every invalid input. These run end to end, one for each place that rejects input.
+  // parts.processes.test.ts covers every invalid input. These run end to end, one for each place that rejects input.
   const wrong: [string, RegExp][] = [
     ['', /no command/],
     ['member --colour red', /--colour/],
