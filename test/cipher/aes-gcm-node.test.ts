@@ -1,4 +1,4 @@
-/** AES-GCM on `node:crypto` begins each encryption before it is needed, and refuses a faulty runtime. */
+/** AES-GCM on `node:crypto` begins each encryption before it is needed, and avoids a faulty runtime. */
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import { assert, expect, onTestFinished, test, vi } from 'vitest';
@@ -36,14 +36,15 @@ test('the trial uses neither random values nor the real key', () => {
   });
   aesGcm([NEW]);
   expect(random).not.toHaveBeenCalled();
-  expect(begun.mock.calls.map(([, key]) => (key as crypto.KeyObject).export())).toEqual([Buffer.alloc(NEW.length)]);
+  expect(begun.mock.calls.map(([, key]) => (key as crypto.KeyObject).export())).toEqual([Buffer.alloc(32)]);
 });
 
 test.each([
-  ['refuses the key', 'createCipheriv', () => assert.fail('no such algorithm'), 'no such algorithm'],
-  ['does not check the tag', 'final', () => Buffer.alloc(0), 'accepts modified packets'],
-  ['decrypts wrongly', 'final', () => assert.fail(), 'cannot decrypt'],
-] as const)('a runtime that %s is named in the error', (_, name, broken, reason) => {
+  ['refuses the key', 'createCipheriv', () => assert.fail('no such algorithm')],
+  ['does not check the tag', 'final', () => Buffer.alloc(0)],
+  ['decrypts wrongly', 'final', () => assert.fail()],
+] as const)('a runtime that %s uses WebCrypto', async (_, name, broken) => {
+  const sealed = aesGcm([OLD]).seal(TEXT, HEAD) as Uint8Array;
   const owner = name === 'final' ? (crypto as unknown as { Decipheriv: typeof Object }).Decipheriv.prototype : crypto;
   const spy = vi.spyOn(owner as Record<typeof name, () => unknown>, name).mockImplementation(broken);
   syncBuiltinESMExports();
@@ -51,8 +52,10 @@ test.each([
     spy.mockRestore();
     syncBuiltinESMExports();
   });
-  const message = expect.stringMatching(`does not work on Node.js \\d.*${reason}`);
-  expect(() => aesGcm([OLD])).toThrow(expect.objectContaining({ code: 'ERR_KEY', message }));
+  const cipher = aesGcm([OLD]);
+  expect(await cipher.open(sealed, HEAD)).toEqual(TEXT);
+  expect(await cipher.open(sealed, TEXT)).toBeUndefined();
+  expect(await cipher.open(await cipher.seal(TEXT, HEAD), HEAD)).toEqual(TEXT);
 });
 
 test.each([

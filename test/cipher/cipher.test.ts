@@ -26,11 +26,16 @@ describe('aes-gcm', () => {
     expect((await node.seal(text, NONE)).length).toBe(text.length + node.overheadBytes);
   });
 
-  test('a member does not start without WebCrypto', async () => {
+  test('without WebCrypto, only a lone member starts', async () => {
     const subtle = vi.spyOn(crypto, 'subtle', 'get').mockReturnValue(undefined as never);
     onTestFinished(() => subtle.mockRestore());
-    const started = createCluster({ transport: createMemoryNetwork().transport(), cipher: aesGcmWeb([key(32)]) });
-    await expect(started).rejects.toMatchObject({ code: 'ERR_KEY', message: expect.stringContaining('no WebCrypto') });
+    const network = createMemoryNetwork();
+    const [cipher, error, reason] = [aesGcmWeb([key(32)]), vi.fn(), expect.stringContaining('no WebCrypto')];
+    const lone = await createCluster({ transport: network.transport(), cipher, logger: { error } });
+    onTestFinished(() => lone.leave());
+    expect(error.mock.calls).toEqual([['isogossip: no other member can connect', { reason }]]);
+    const started = createCluster({ transport: network.transport(), cipher, join: [lone.address] });
+    await expect(started).rejects.toMatchObject({ code: 'ERR_KEY', message: reason });
   });
 
   test('the Node build is synchronous', () => {

@@ -1,4 +1,4 @@
-/** The oldest Deno and Bun that the manual names, and an older Deno on which the cipher cannot work. */
+/** The oldest Deno and Bun that the manual names, and an older Deno whose `node:crypto` is faulty. */
 import { describe, expect, test } from 'vitest';
 import { textOf } from '../../support/io/docs.js';
 import { bundleForProcess, startProcess } from './members-hosts.js';
@@ -15,9 +15,9 @@ describe.runIf(HAS_OLD_VERSIONS)('old versions', () => {
     expect(await ended).toContain('ok requests between members, compressed one way');
   });
 
-  test('the start fails where AES-GCM accepts modified packets', async () => {
-    const program = await bundleForProcess('server-program');
-    const started = startProcess('env', [`ISOGOSSIP_KEY=${'ab'.repeat(32)}`, ...UNSUPPORTED_DENO, program]);
-    await expect(started).rejects.toThrow('does not work on Deno 2.1.4 (node:crypto accepts modified packets)');
+  test('members encrypt safely where node:crypto accepts modified packets', async () => {
+    const [command = '', ...flags] = UNSUPPORTED_DENO;
+    const { line } = await startProcess(command, [...flags, await bundleForProcess('cipher-program')]);
+    expect(JSON.parse(line)).toEqual({ isRefused: true, response: 'hello' });
   });
 });
