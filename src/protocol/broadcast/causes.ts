@@ -11,10 +11,13 @@
 import type { MemberId } from '../../base/member-id.js';
 import { type Held, has } from './message-cache.js';
 
-/** A message is a possible cause for this long. Source: guess; by then the other servers of a LAN have it too. */
-const RECENT_MS = 25;
-/** Source: more small broadcasts than this make a cluster busy, and then none takes one hop. */
-const HOPS_MAX = 128;
+/**
+ * A message is a possible cause for this long. By then the other servers have read it too, even if their event loop was
+ * blocked. Source: guess, above the longest task of a healthy server.
+ */
+const RECENT_MS = 500;
+/** Source: twice the broadcasts of a second that make a cluster busy. Then none takes one hop. */
+const HOPS_MAX = 256;
 
 export class Causes {
   /** The latest messages that took one hop from another server, oldest first. */

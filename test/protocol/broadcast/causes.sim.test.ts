@@ -25,13 +25,15 @@ function warm(seed: number, members: number): Simulation {
 }
 
 /** Member 0 broadcasts, member 1 reacts to that, and so on. @returns how often a step arrived after a later one. */
-function chains(sim: Simulation, sizes: readonly number[], count = 10): number {
+function chains(sim: Simulation, sizes: readonly number[], workMs = 0): number {
+  const count = 10;
   for (const n of upTo(count)) {
     for (const [step, bytes] of sizes.entries()) {
       const from = sim.deliveries.length;
       sim.broadcast(step, [n, step, new Uint8Array(bytes)]);
       const hasArrived = () => sim.deliveries.slice(from).some((one) => one.from === step && one.to === (step + 1) % 3);
       for (let ms = 0; ms < 1000 && !hasArrived(); ms += 0.25) sim.run(0.25);
+      sim.run(workMs);
     }
     sim.run(1000);
   }
@@ -61,6 +63,14 @@ describe.each([3, 24])('among %i members, reactions keep their order', (members)
       expect(total(sim, 'broadcastGaps')).toBe(0);
     });
   }
+});
+
+test('a slow reaction stays behind a cause that is read late', 3, (seed) => {
+  const sim = warm(seed, 3);
+  // As for a blocked receiver, which may read its connections in any order.
+  sim.network.link(0, 2, { delayMs: 150 });
+  expect(chains(sim, [SMALL, SMALL], 100)).toBe(0);
+  expect(total(sim, 'broadcastsInOneHop')).toBeGreaterThan(0);
 });
 
 test('small reactions still take one hop', 1, (seed) => {

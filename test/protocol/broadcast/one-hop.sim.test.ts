@@ -338,6 +338,8 @@ describe('changes of way', () => {
         if (step === 10) event();
         broadcast(senders[step % 3] as number, random.below(6) === 0 ? 3000 : 50);
         sim.run(random.below(3) === 0 ? 1 : random.below(400));
+        // Only after a pause can several senders leave the tree.
+        if (step % 5 === 4) sim.run(500);
       }
     }
     const inOneHop = [0, 1, LEAVER].map((member) => hops(sim, member));
