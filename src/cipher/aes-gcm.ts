@@ -8,7 +8,7 @@ import { createKeyring } from './keyring.js';
 
 /**
  * Creates the AES-GCM cipher, with keys of 128, 192 or 256 bits. Chromium does not support 192-bit keys:
- * there such a key decrypts nothing. If it is the first key, encryption and a start with `join` fail with `ERR_KEY`.
+ * there such a key decrypts nothing. If it is the first key, encryption, `join()` and a start with `join` fail with `ERR_KEY`.
  *
  * Nonces are random, so one key is safe for 2^32 packets across the whole cluster. Members log a warning
  * when about half of that number has been used.

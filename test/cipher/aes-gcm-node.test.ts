@@ -39,14 +39,24 @@ test('the trial uses neither random values nor the real key', () => {
   expect(begun.mock.calls.map(([, key]) => (key as crypto.KeyObject).export())).toEqual([Buffer.alloc(32)]);
 });
 
+const deciphers = (crypto as unknown as { Decipheriv: { prototype: { update(data: Uint8Array): Buffer } } }).Decipheriv
+  .prototype;
+const { update } = deciphers;
+function wrongUpdate(this: unknown, data: Uint8Array) {
+  return update.call(this, data).reverse();
+}
+
 test.each([
   ['refuses the key', 'createCipheriv', () => assert.fail('no such algorithm')],
   ['does not check the tag', 'final', () => Buffer.alloc(0)],
-  ['decrypts wrongly', 'final', () => assert.fail()],
+  ['refuses its own packet', 'final', () => assert.fail()],
+  ['decrypts wrongly', 'update', wrongUpdate],
 ] as const)('a runtime that %s uses WebCrypto', async (_, name, broken) => {
   const sealed = aesGcm([OLD]).seal(TEXT, HEAD) as Uint8Array;
-  const owner = name === 'final' ? (crypto as unknown as { Decipheriv: typeof Object }).Decipheriv.prototype : crypto;
-  const spy = vi.spyOn(owner as Record<typeof name, () => unknown>, name).mockImplementation(broken);
+  const owner = name === 'createCipheriv' ? crypto : deciphers;
+  const spy = vi
+    .spyOn(owner as unknown as Record<typeof name, (data: Uint8Array) => unknown>, name)
+    .mockImplementation(broken);
   syncBuiltinESMExports();
   onTestFinished(() => {
     spy.mockRestore();

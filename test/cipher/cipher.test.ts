@@ -36,6 +36,10 @@ describe('aes-gcm', () => {
     expect(error.mock.calls).toEqual([['isogossip: no other member can connect', { reason }]]);
     const started = createCluster({ transport: network.transport(), cipher, join: [lone.address] });
     await expect(started).rejects.toMatchObject({ code: 'ERR_KEY', message: reason });
+    await expect(lone.join('nobody', { signal: AbortSignal.timeout(50) })).rejects.toMatchObject({
+      code: 'ERR_KEY',
+      message: reason,
+    });
   });
 
   test('the Node build is synchronous', () => {
