@@ -7,8 +7,12 @@
  * | the tree | could take one hop | it takes the tree too |
  * | one hop | takes one hop | its sender sends every server a copy of the cause first |
  * | one hop | takes the tree | each member that pushes it sends a copy of the cause first |
+ *
+ * A server that has joined since the cause gets no copy, because it may have missed newer messages of that origin.
  */
 import type { MemberId } from '../../base/member-id.js';
+import type { Context } from '../context.js';
+import type { MemberRow } from '../membership/row.js';
 import { type Held, has } from './message-cache.js';
 
 /**
@@ -29,7 +33,7 @@ export class Causes {
   #treeMs = Number.NEGATIVE_INFINITY;
   #otherTreeMs = Number.NEGATIVE_INFINITY;
 
-  constructor(private readonly context: { readonly nowMs: number }) {}
+  constructor(private readonly context: Pick<Context, 'members' | 'nowMs'>) {}
 
   /** Records a message that this member has delivered. */
   add(held: Held): void {
@@ -40,9 +44,14 @@ export class Causes {
     } else if (held.from !== undefined && this.#hops.push(held) > HOPS_MAX) this.#hops.shift();
   }
 
-  /** Whether a cause of this origin's next message may be in the tree. Its own messages keep their order anyway. */
-  isInTree(origin: MemberId): boolean {
-    return this.context.nowMs - (origin === this.#treeOrigin ? this.#otherTreeMs : this.#treeMs) <= RECENT_MS;
+  /**
+   * Whether this origin's next message must take the tree: a cause may be there, or must not be copied to every server.
+   * Its own messages keep their order anyway.
+   */
+  needsTree(origin: MemberId, causes: readonly Held[]): boolean {
+    const { members, nowMs } = this.context;
+    if (nowMs - (origin === this.#treeOrigin ? this.#otherTreeMs : this.#treeMs) <= RECENT_MS) return true;
+    return causes.some((held) => members.natives().some((row) => row.state === 'alive' && isNewer(row, held)));
   }
 
   /** The copies that must precede a message in one hop. If it takes one, the caller calls {@link copied}. */
@@ -56,7 +65,11 @@ export class Causes {
 
   /** The copies that must precede a message on the link to a neighbor. */
   forLink(id: MemberId, message: Held): Held[] {
-    return this.#recent().filter((held) => held.serial < message.serial && held.origin !== id && !has(held, id));
+    return this.#recent().filter((held) => {
+      if (held.serial >= message.serial || held.origin === id || has(held, id)) return false;
+      const row = this.context.members.get(id);
+      return row !== undefined && !isNewer(row, held);
+    });
   }
 
   #recent(): readonly Held[] {
@@ -64,4 +77,9 @@ export class Causes {
     while (hops[0] && this.context.nowMs - hops[0].atMs > RECENT_MS) hops.shift();
     return hops;
   }
+}
+
+/** Whether a server has joined, returned or restarted since a message. */
+function isNewer(row: Readonly<MemberRow>, held: Held): boolean {
+  return row.stateMs > Math.ceil(held.atMs) || row.incarnation > held.messageId;
 }

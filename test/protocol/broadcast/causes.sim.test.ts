@@ -65,13 +65,47 @@ describe.each([3, 24])('among %i members, reactions keep their order', (members)
   }
 });
 
-test('a slow reaction stays behind a cause that is read late', 3, (seed) => {
+for (const bytes of [SMALL, LARGE]) {
+  test(`a slow reaction takes the way of a cause of ${bytes} bytes`, 3, (seed) => {
+    const sim = warm(seed, 12);
+    expect(chains(sim, [bytes, SMALL], 400)).toBe(0);
+    expect(sim.stats(1).broadcastsInOneHop ?? 0).toBe(bytes === SMALL ? 10 : 0);
+  });
+}
+
+test('a slow reaction follows all of its possible causes', 3, (seed) => {
   const sim = warm(seed, 3);
   // As for a blocked receiver, which may read its connections in any order.
-  sim.network.link(0, 2, { delayMs: 150 });
-  expect(chains(sim, [SMALL, SMALL], 100)).toBe(0);
-  expect(total(sim, 'broadcastsInOneHop')).toBeGreaterThan(0);
+  sim.network.link(0, 2, { delayMs: 480 });
+  for (const n of upTo(5)) {
+    sim.broadcast(0, [n]);
+    sim.run(5);
+  }
+  sim.run(400);
+  sim.broadcast(1, [5]);
+  sim.run(20);
+  expect(sim.deliveries.filter(({ to }) => to === 2).map(({ data }) => data)).toEqual(upTo(6).map((n) => [n]));
 });
+
+for (const kind of ['new', 'restarted', 'late'] as const) {
+  test(`a ${kind} member gets no cause from before its join`, 5, (seed) => {
+    const sim = warm(seed, 4);
+    const late = sim.addMember();
+    sim.run(6000);
+    sim.broadcast(0, ['old']);
+    sim.run(40);
+    if (kind === 'restarted') sim.crash(3, 'silent');
+    sim.run(200);
+    if (kind === 'restarted') sim.restart(3);
+    const member = { new: () => sim.addMember(), restarted: () => 3, late: () => late }[kind]();
+    sim.deliveries.length = 0;
+    sim.join(member, 1);
+    sim.run(50);
+    sim.broadcast(1, ['new']);
+    sim.run(5000);
+    expect(sim.deliveries.filter(({ to }) => to === member).map(({ data }) => data)).toEqual([['new']]);
+  });
+}
 
 test('small reactions still take one hop', 1, (seed) => {
   const sim = warm(seed, 12);
