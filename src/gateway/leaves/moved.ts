@@ -15,8 +15,6 @@ export interface LeftBehind {
 }
 
 export class MovedRequests {
-  /** The gateway has asked all leaves to move. */
-  isHandingOver = false;
   readonly #waiting = new Map<Account, Set<LeftBehind>>();
   /** Requests running in this member's handlers. */
   #running = 0;
