@@ -97,7 +97,7 @@ export class HeldReaders {
     const { shell } = this.clients;
     while (streams.isCalling && !shell.closed.aborted) await this.#pause(CHECK_MS);
     if (shell.closed.aborted) return;
-    const { hasSuccessor } = this.clients;
+    const { hasSuccessor } = this.clients.handover;
     shell.input({ type: 'leaf', event: { kind: 'hand-over', sessions: [reader.number], hasSuccessor } });
   }
 }
