@@ -97,6 +97,7 @@ export const CORE_METRICS = {
   incomingRequestsOverLimit: count('request', 'Incoming requests refused because too many were being handled'),
   handlersFailed: count('error', 'Application handlers that threw or rejected'),
   effectsFailed: count('error', 'Unexpected internal errors; see the log'),
+  assertionsFailed: count('error', 'Failed internal consistency checks; each is a bug in isogossip, see the log'),
   eventsDropped: count('event', 'Events lost because events() was read too slowly'),
 
   adminRequests: count('request', 'Admin requests served, such as those of isogossip status'),

@@ -34,6 +34,8 @@ export interface Context {
   count(name: CounterName, by?: number): void;
   /** Counts dropped input, and logs the first occurrence of each name. */
   drop(name: CounterName, detail: string): void;
+  /** Checks an invariant that only a bug of ours can break, and no input. It never throws. */
+  assert(holds: boolean, invariant: string): void;
   emit(effect: PartEffect): void;
   readonly observer?: Observer | undefined;
 }

@@ -78,9 +78,9 @@ export abstract class Machine {
     this.hlc = new Hlc(config.epochMs);
     this.history = new History(this);
     this.capacity = {
-      outgoing: new Capacity(config.limits, 'pendingRequestsMax'),
-      incoming: new Capacity(config.limits, 'incomingRequestsMax'),
-      refused: new Capacity(config.limits, 'pendingRequestsMax'),
+      outgoing: new Capacity(this, 'pendingRequestsMax'),
+      incoming: new Capacity(this, 'incomingRequestsMax'),
+      refused: new Capacity(this, 'pendingRequestsMax'),
     };
   }
 
@@ -131,7 +131,8 @@ export abstract class Machine {
   }
 
   /**
-   * Handles one input, and runs the timers that are due. `ShortPath.handle` must mirror what precedes the routing.
+   * Handles one input, and runs the timers that are due. `ShortPath.handle` mirrors the start of this method, up to
+   * the routing, so change both together.
    * @param nowMs - monotonic milliseconds, never less than before.
    * @param epochMs - Unix milliseconds at monotonic zero, according to the wall clock now. Default: unchanged.
    * @returns the effects, in order. The array belongs to the caller.
@@ -211,6 +212,14 @@ export abstract class Machine {
     }
     this.#droppedMs.set(name, this.nowMs);
     this.count(name);
+  }
+
+  /**
+   * Checks an invariant that only a bug of ours can break, and no input. A failure is counted and logged, and execution
+   * continues. In our own tests, `test/support/assertions.ts` also fails the test.
+   */
+  assert(holds: boolean, invariant: string): void {
+    if (!holds) this.drop('assertionsFailed', invariant);
   }
 
   counted(name: string): number {

@@ -1,5 +1,6 @@
 /** A fake member for unit tests of protocol parts, with a manual clock, a table and a record of sent packets. */
 
+import { assert } from 'vitest';
 import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { PRESETS } from '../../src/cluster/options.js';
 import type { Context } from '../../src/protocol/context.js';
@@ -66,6 +67,7 @@ export function fakeContext<T extends object>(others: readonly number[], parts: 
     counted: [] as string[],
     count: (name: string): void => void context.counted.push(name),
     drop: (name: string): void => void context.counted.push(name),
+    assert,
     emit: (): void => {},
     /** Advances time, and returns the packets sent meanwhile. */
     pass(ms: number): Sent[] {

@@ -1,5 +1,5 @@
 /** What a member remembers of the senders that it has removed. */
-import { expect, test, vi } from 'vitest';
+import { assert, expect, test, vi } from 'vitest';
 import type { MemberId } from '../../../src/base/member-id.js';
 import { Broadcasts } from '../../../src/protocol/broadcast/broadcasts.js';
 import { Order } from '../../../src/protocol/broadcast/order.js';
@@ -36,6 +36,7 @@ test.each([false, true])('a lower id of a forgotten sender causes a gap if recen
     tree: { cache: {} },
     leaves: {},
     drop() {},
+    assert,
     emit,
   } as never);
   broadcasts.order.delivered(nameOf(0));

@@ -1,4 +1,5 @@
 /** Two stream state machines on a link with a latency, a bandwidth and faults, in virtual time. */
+import { assert } from 'vitest';
 import { DEFAULT_LIMITS, type Limits } from '../../../src/base/limits.js';
 import { msgpack } from '../../../src/codec/msgpack.js';
 import { Delivery, type StreamContext } from '../../../src/protocol/delivery/delivery.js';
@@ -90,6 +91,7 @@ export class End {
       timers: pair.timers,
       schedule: later,
       count,
+      assert,
       drop: (name) => count(name),
       members: { get: () => this.peer.row, markReceived() {}, natives: () => [], peerCount: 1 },
       history: { accept: (_, id) => !seen.has(id) && !!seen.add(id) },
