@@ -84,6 +84,8 @@ const SIZES_MAX = Object.entries({
   // The cache may exceed its limit by one packet, until the next one arrives.
   broadcastsHeldBytes: DEFAULT_LIMITS.broadcastCacheBytesMax + DEFAULT_LIMITS.frameBytesMax,
   broadcastsMissing: 2 * 32_768,
+  // Outside vitest, the core only counts these.
+  assertionsFailed: 0,
 });
 
 interface Message {

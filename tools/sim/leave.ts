@@ -4,7 +4,7 @@ import type { Simulation } from '../../src/testing/index.js';
 
 /** Source: the default of `cluster.leave()`. */
 const TIMEOUT_MS = 25_000;
-/** How long a gateway waits for leaves that do not move. Source: `gateway/connections.ts`. */
+/** How long a gateway waits for leaves that do not move. Source: `gateway/handover.ts`. */
 const MOVE_MS = 5000;
 /** How long received broadcasts wait for a missing one. Source: `cluster/shutdown.ts`. */
 const MISSING_MS = 500;

@@ -179,7 +179,10 @@ class Runner {
       upSinceMs: (member) => health.upSinceMs(member),
       observers: () => this.#world.observers(),
       opinion: (at, about) => (at >= V1_FROM ? undefined : sim.at(at).look(sim.id(about))),
-      sizes: (member) => sim.at(member).core.sizes(),
+      sizes(member) {
+        const { core } = sim.at(member);
+        return { ...core.sizes(), assertionsFailed: core.counted('assertionsFailed') };
+      },
     };
   }
 

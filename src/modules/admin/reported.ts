@@ -27,6 +27,7 @@ const FIXES = {
 
 /** Dropped input that only members or a bug can cause. */
 const INTERNAL_DROPS: readonly string[] = [
+  'assertionsFailed',
   'broadcastGaps',
   'effectsFailed',
   'idConflicts',

@@ -305,9 +305,12 @@ describe('what members already know', () => {
     expect(harmlessNotes(facts(faults), doctor(faults))).toEqual([`a:1 reports: ${reason}`]);
   });
 
-  test.each(['framesNotOpened', 'joinsRejected', 'effectsFailed'])('reports %s at a private port', (name) => {
-    expect(brief({ reports: { a: warns(`dropped: ${name}`) } })).toEqual(['health-warning a +0']);
-  });
+  test.each(['framesNotOpened', 'joinsRejected', 'effectsFailed', 'assertionsFailed'])(
+    'reports %s at a private port',
+    (name) => {
+      expect(brief({ reports: { a: warns(`dropped: ${name}`) } })).toEqual(['health-warning a +0']);
+    },
+  );
 
   test.each<[HealthReason, string[]]>([
     [{ kind: 'advice', text: 'the moon is full' }, []],
