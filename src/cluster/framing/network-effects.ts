@@ -39,6 +39,7 @@ export function networkOf(shell: Shell): Extension {
   let turnedMs = Number.NEGATIVE_INFINITY;
   const turnOver = () => {
     turnedMs = clock.now();
+    framer.openTurns--;
     shell.input({ type: 'turn-over' });
   };
 
@@ -63,6 +64,7 @@ export function networkOf(shell: Shell): Extension {
     } else if (effect.type === 'stream-gap') {
       subscribers.call('stream-reset', { id: effect.id, direction: 'from', lane: effect.lane });
     } else if (effect.type === 'turn') {
+      framer.openTurns++;
       const nowMs = clock.now();
       // After a pause it is enough to wait until the running application code returns: the event loop would take 0.1 ms
       // more.
