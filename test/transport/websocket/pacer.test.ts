@@ -55,3 +55,37 @@ test.each([
   expect(nowMs).toBeLessThan((frame.length / bytesPerS) * 1300);
   expect(queueMs).toBeLessThan(1500);
 });
+
+/** Writes 100 bytes at a steady rate for a minute. @returns how many marks the peer has acknowledged. */
+function marksAt(kbitPerS: number): number {
+  const flying: Message[] = [];
+  const acks: Message[] = [];
+  const [sender, receiver] = [pacer((message) => flying.push(message)), pacer((message) => acks.push(message))];
+  let marks = 0;
+  for (let nowMs = 0; nowMs < 60_000; nowMs += 800 / kbitPerS) {
+    sender.write(new Uint8Array(100), false, nowMs);
+    for (const message of flying.splice(0)) expect(receiver.receive(message, nowMs)).toBe(true);
+    marks += acks.length;
+    for (const ack of acks.splice(0)) expect(sender.receive(ack, nowMs)).toBe(true);
+  }
+  return marks;
+}
+
+test('only traffic well below 52 kbit/s goes without marks', () => {
+  expect(marksAt(30)).toBe(0);
+  expect(marksAt(40)).toBeGreaterThan(10);
+});
+
+test('a silence earns no credit for a later burst', () => {
+  let sentBytes = 0;
+  const sender = pacer((message) => (sentBytes += typeof message === 'string' ? 0 : message.length));
+  for (let n = 0; n < 100; n++) sender.write(new Uint8Array(1024), false, 60_000);
+  expect(sentBytes).toBe(8192);
+});
+
+test('a trickle behind unacknowledged bytes fills the window', () => {
+  const sender = pacer();
+  sender.write(piece, false, 0);
+  for (let n = 1; n <= 50; n++) sender.write(new Uint8Array(100), false, n * 1000);
+  expect(sender.queuedBytes).toBeGreaterThan(0);
+});
