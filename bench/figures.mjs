@@ -10,15 +10,16 @@ export const writeFigures = (figures) => writeFileSync(FILE, `${JSON.stringify(f
 /**
  * Puts the parts of a report in the place of older ones.
  * @param figures - the rows of each part, `kinds` with the versions of the other systems, and `origins`, which has for
- *   each part `taken` (version, date and machine) and `source` (a fingerprint of the measured code).
+ *   each part `taken` (version, commit, date and machine) and `source` (a fingerprint of the measured code).
  * @param report - what `npm run bench -- --json` prints.
  * @returns the new figures.
  * @throws when the report is one of `--quick`, or a measurement in it has failed.
  */
 export function renew(figures, report) {
   if (report.quick) throw new Error('a report of --quick is a look, no figures');
-  const { version, cores, cpu, platform, arch, node, source } = report.machine;
-  const taken = `isogossip ${version} on ${report.date}, with ${cores} cores (${cpu}), ${platform} ${arch} and Node ${node}`;
+  const { version, cores, cpu, platform, arch, node, commit, source } = report.machine;
+  const code = commit ? `${version} (commit ${commit})` : version;
+  const taken = `isogossip ${code} on ${report.date}, with ${cores} cores (${cpu}), ${platform} ${arch} and Node ${node}`;
   const kinds = [...new Map([...figures.kinds, ...report.kinds].map((kind) => [kind.name, kind])).values()];
 
   const renewed = { ...figures, kinds, origins: { ...figures.origins } };
@@ -35,7 +36,7 @@ export function renew(figures, report) {
   return renewed;
 }
 
-/** @throws unless all parts have the version, date and machine of the latest, because the page states only those. */
+/** @throws unless all parts have the version, commit, date and machine of the latest, because the page states only those. */
 export function checkOrigins({ taken, origins }) {
   const older = Object.keys(origins).filter((part) => origins[part].taken !== taken);
   if (older.length > 0)

@@ -2,10 +2,14 @@
 import { spawnSync } from 'node:child_process';
 import { cpus } from 'node:os';
 
-/** Changes with each commit that touches src/. Outside a git checkout, it is empty. */
-function sourceFingerprint() {
-  const options = { cwd: new URL('.', import.meta.url), encoding: 'utf8' };
-  return spawnSync('git', ['rev-parse', '--short=12', 'HEAD:src'], options).stdout?.trim();
+/** Outside a git checkout, the output is empty. */
+const git = (...args) =>
+  spawnSync('git', args, { cwd: new URL('..', import.meta.url), encoding: 'utf8' }).stdout?.trim();
+
+/** The measured commit. As in `git describe`, `-dirty` marks uncommitted changes, here only those of src/. */
+function commit() {
+  const name = git('rev-parse', '--short=8', 'HEAD');
+  return git('status', '--porcelain', 'src') ? `${name}-dirty` : name;
 }
 
 export function machine() {
@@ -15,6 +19,8 @@ export function machine() {
     arch: process.arch,
     platform: process.platform,
     node: process.version,
-    source: sourceFingerprint(),
+    commit: commit(),
+    // Changes with each commit that touches src/.
+    source: git('rev-parse', '--short=12', 'HEAD:src'),
   };
 }

@@ -65,9 +65,10 @@ async function run(parts, { quick, json, save, beside, gossip }) {
   const [skipped, versions, results] = [[], {}, {}];
   const date = new Date().toISOString().slice(0, 10);
   const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
+  const origin = { ...machine(), version };
   const report = (rows) => {
     const kinds = Object.entries(versions).map(([name, version]) => ({ name, version }));
-    return { quick, date, machine: { ...machine(), version }, kinds, ...rows };
+    return { quick, date, machine: origin, kinds, ...rows };
   };
   let kinds;
   const libraries = () => {
@@ -77,6 +78,7 @@ async function run(parts, { quick, json, save, beside, gossip }) {
   };
   const shared = { root, scratch, beside, skipped, versions, libraries, onProgress };
 
+  print(`isogossip ${version}, commit ${origin.commit || 'unknown'}, on Node ${origin.node}`);
   for (const part of parts) {
     const startMs = performance.now();
     const rows = await take(part, { ...shared, ...PARTS[part][quick ? 'quick' : 'full'] });

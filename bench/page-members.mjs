@@ -54,7 +54,7 @@ function broadcasts(rows) {
     'One member sends 20 best-effort broadcasts of 100 bytes per second. The table compares the median latency at the slowest member. Clusters of 30 run one after another, and their latency includes waiting for a core.',
     ratioTable(rows.filter(({ peer }) => peer)),
     `Among ${large[0].members} members, the share that arrives is ${list(delivered)}.`,
-    "A small broadcast takes [one hop](guide/messages.md#how-a-broadcast-travels). Others follow a tree, which takes up to ten hops among 30 members, and each hop adds your network's delay. Until a crash has been detected, a broadcast in the tree can wait 0.6 s.",
+    "Among up to 64 servers, a small broadcast takes one hop [under some conditions](guide/messages.md#how-a-broadcast-travels). Others follow a tree, which takes up to ten hops among 30 members, and each hop adds your network's delay. Until a crash has been detected, a broadcast in the tree can wait 0.6 s.",
   );
 }
 

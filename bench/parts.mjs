@@ -82,7 +82,11 @@ export const PARTS = {
       settleMs: 500,
     },
   },
-  requests: comparison(measureRequests, { runs: RUNS, turns: 12, warmRequests: 6000 }, { turns: 1, warmRequests: 90 }),
+  requests: comparison(
+    measureRequests,
+    { runs: RUNS, turns: 12, warmSingle: 8000, warmMany: 200_000 },
+    { turns: 1, warmSingle: 90, warmMany: 400 },
+  ),
   locks: comparison(
     measureLocks,
     { runs: RUNS, turns: 12, turnMs: 100, warmMs: 6000 },

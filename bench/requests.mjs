@@ -9,6 +9,8 @@ const PROGRAM = join(root, 'bench/peers/requests.mjs');
 const OWN = 'isogossip';
 const ENCRYPTED = 'isogossip aes-gcm';
 const AT_ONCE = 64;
+/** In one long warm-up, the fast libraries would then idle for minutes, until the slowest is done. */
+const WARM_STEPS = 40;
 
 /** @returns a function that sends requests, and returns their `p50Ms` and the `cpuUs` of one in all processes. */
 async function start({ name, beside, dist = join(root, 'dist') }, { run, broker }) {
@@ -28,7 +30,7 @@ async function start({ name, beside, dist = join(root, 'dist') }, { run, broker 
 }
 
 /** @returns rows as `compare` makes them. */
-export function measureRequests({ turns, warmRequests, beside, skipped, versions }) {
+export function measureRequests({ turns, warmSingle, warmMany, beside, skipped, versions }) {
   const version = programVersion('nats-server');
   if (version) versions['nats-server'] = version;
   else skipped.push(`requests, NATS: ${notInstalled('nats-server')}`);
@@ -38,8 +40,11 @@ export function measureRequests({ turns, warmRequests, beside, skipped, versions
     ...beside.map((dist) => ({ name: `${OWN}, ${dist}`, beside: OWN, dist: resolve(dist) })),
   ];
   return inScenes(systems, start, async (askers) => {
-    await Promise.all(askers.map((ask) => ask(1, warmRequests).then(() => ask(AT_ONCE, warmRequests / 3))));
+    await Promise.all(askers.map((ask) => ask(1, warmSingle)));
     const single = await inTurns(askers, turns, (ask) => ask(1, 50));
+    // Many requests at once take other paths through the code, which V8 has not compiled yet.
+    for (let step = 0; step < WARM_STEPS; step++)
+      await Promise.all(askers.map((ask) => ask(AT_ONCE, warmMany / WARM_STEPS)));
     const many = await inTurns(askers, turns, (ask) => ask(AT_ONCE, 5 * AT_ONCE));
     const rows = (what, unit, results, key) => {
       const values = results.map((list) => list.map((result) => result[key]));

@@ -41,6 +41,13 @@ test('parts of another version or date must be retaken', () => {
   expect(check({ machine: { ...machine, version: '2' } })).toThrow(/--only idle$/);
 });
 
+test('figures name their commit, and two commits never mix', () => {
+  const report = { date: '2026-01-01', machine: { ...machine, commit: '0123abcd' }, kinds: [], chat: [{ ours: 1 }] };
+  const figures = renew(before, report);
+  expect(figures.taken).toContain('isogossip 1 (commit 0123abcd) on 2026-01-01');
+  expect(() => checkOrigins(figures)).toThrow(/--only idle$/);
+});
+
 test('replaces a retaken part and keeps the others', () => {
   const report = { date: '2026-01-01', machine, kinds: [], skipped: ['locks: no etcd'] };
   const first = renew(before, { ...report, chat: [{ ours: 1 }, { ours: 2 }], locks: [{ ours: 3 }] });
