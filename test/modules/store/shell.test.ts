@@ -320,6 +320,23 @@ test('becomes ready when left alone before syncing', async () => {
   expect(ready).toBe(true);
 });
 
+test('a closing store ignores changes of the members', async () => {
+  const { h, members, a, c } = await stores(3);
+  const [m0, m1, m2] = members as [Cluster, Cluster, Cluster];
+  await h.within(a.set('k', 1), 100);
+  await h.clock.advance(5000);
+  // This member never responds, so the handover lasts.
+  vi.spyOn(m1.shell.responder, 'respond').mockReturnValue();
+  await c.close();
+  void m0.leave();
+  void a.close();
+  void m2.leave();
+  await h.clock.advance(500);
+  const seen = [m0.status, m0.member(m2.id)?.state, a.stats().replicas];
+  await m0.close();
+  expect(seen).toEqual(['leaving', 'leaving', 3]);
+});
+
 test('an invalid name matches no store', async () => {
   const [h, m0, m1] = await pair();
   await storeOn(h, m0);
