@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { defineStream } from '../../src/client/index.js';
 import { ModuleHost } from '../../src/cluster/module-host.js';
 import { STARTING_MS } from '../../src/cluster/starting.js';
-import { defineMessage, defineRequest, GossipError } from '../../src/index.js';
+import { type Cluster, defineMessage, defineRequest, GossipError } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { createGroup } from '../../src/modules/group/index.js';
 import { createRing } from '../../src/modules/ring/index.js';
@@ -11,14 +11,17 @@ import { ScheduleHandover } from '../../src/modules/schedule/handover.js';
 import { createStore } from '../../src/modules/store/store.js';
 import { createStreams } from '../../src/modules/streams/index.js';
 import type { Core } from '../../src/protocol/member.js';
-import { code, Harness } from '../support/cluster-harness.js';
+import { code, Harness, recorder } from '../support/cluster-harness.js';
 
 const metadata = { key: 'k'.repeat(1000) };
+/** A member that crashes is declared dead before the wait for its metadata ends. */
+const QUICK = { probeIntervalMs: 150, probeTimeoutMs: 60 };
 
 /** After `join()`, `server` has `member` in its table, but cannot get its metadata. */
-async function world({ tags = [] as string[], limits = {}, isRestart = false } = {}) {
+async function world({ tags = [] as string[], limits = {}, timing = {}, isRestart = false } = {}) {
   const h = new Harness();
-  const [seed, server] = await h.pair({}, { tags, limits });
+  const logger = recorder();
+  const [seed, server] = await h.pair({ timing }, { tags, limits, timing, logger });
   await h.clock.advance(STARTING_MS);
   let member = await h.member({ tags: ['worker'], metadata });
   if (isRestart) {
@@ -35,8 +38,30 @@ async function world({ tags = [] as string[], limits = {}, isRestart = false } =
     expect(server.shell.member(member.id)?.state).toBe('alive');
     expect(server.member(member.id)?.state).toBe(isRestart ? 'leaving' : undefined);
   };
-  return { h, seed, server, member, join };
+  return { h, seed, server, member, join, logger };
 }
+
+test.for([false, true])('servers() lists it once (restarted: %s)', async (isRestart) => {
+  const { h, seed, server, member, join } = await world({ isRestart });
+  const leaf = await h.leafAt(server);
+  await join();
+  for (const cluster of [server, leaf]) {
+    const ids = new ModuleHost(cluster, { kind: 'demo' }).servers().map(({ id }) => id);
+    expect(ids.sort()).toEqual([seed, server, member].flatMap((one) => (one === cluster ? [] : one.id)).sort());
+  }
+});
+
+test('servers() includes suspects, but no dead or departed members', async () => {
+  const h = new Harness();
+  const [server, crashing, leaving] = (await h.members(3)) as [Cluster, Cluster, Cluster];
+  const host = new ModuleHost(server, { kind: 'demo' });
+  await h.within(leaving.leave(), 2000);
+  await crashing.close();
+  await h.until(() => server.member(crashing.id)?.state === 'suspect', 5000);
+  expect(host.servers()).toMatchObject([{ id: crashing.id }]);
+  await h.until(() => server.member(crashing.id)?.state === 'dead', 30_000);
+  expect(host.servers()).toEqual([]);
+});
 
 test.for([0, 500])('a store is handed over to it, if it opens after %i ms', async (ms) => {
   const { h, server, member, join } = await world();
@@ -167,6 +192,19 @@ test('a store that opens meanwhile waits for its data', async () => {
     return store.get('key');
   });
   expect(await h.within(read, 6000)).toBe(1);
+});
+
+test('a handover reports the loss if it dies meanwhile', async () => {
+  const { h, server, member, join, logger } = await world({ timing: QUICK });
+  const store = await h.within(createStore(server, { name: 'data' }), 1000);
+  await h.within(store.set('key', 1), 1000);
+  await join();
+  await member.close();
+  const left = server.leave();
+  await h.until(() => server.shell.member(member.id)?.state === 'dead', 2500);
+  expect(server.member(member.id)).toBeUndefined();
+  await h.within(left, 10_000);
+  expect(logger.lines).toContainEqual(expect.stringMatching(/could not hand over its data/));
 });
 
 test('calls that wait for it have a limit, and abort', async () => {
