@@ -314,6 +314,59 @@ describe('walls, for which an import of types counts as well', () => {
   });
 });
 
+/**
+ * The calls that find members without `host.servers()` or `host.member()`, by file and in their order. `members` and
+ * `member` are the cluster's, which hide a member for up to 3 s while its metadata is arriving.
+ */
+const MEMBER_CALLS: [file: string, calls: string, why: string][] = [
+  ['adapters/react/index.ts', 'members', 'the application gets the list'],
+  ['adapters/socket.io/bus.node.ts', 'member', 'it has no host, and lists the servers again when one appears'],
+  ['backend/discovery.ts', 'members members member', 'it has no host, and repeats its checks at each renewal'],
+  ['modules/channel/census.ts', 'arrivingServers members', 'adds to the hubs of the mesh; decides on a warning'],
+  ['modules/channel/leaf-connector.ts', 'member', "reads the leaf's own gateway"],
+  ['modules/channel/server-provider.ts', 'member', 'an address for operators'],
+  ['modules/channel/shell.ts', 'members arrivingServers', 'the mesh follows events, and adds the rest when it leaves'],
+  ['modules/election/go.ts', 'member members', 'the application gets the leader, and metadata may select candidates'],
+  ['modules/group/group.ts', 'members member', 'the application gets the members'],
+  ['modules/group/waiting-calls.ts', 'arrivingServers', 'a call waits until they appear'],
+  ['modules/lock/voter.ts', 'member', 'a member that returns stays gone until it appears, which ends no held lock'],
+  ['modules/quorum/automatic.ts', 'members member member', 'a hidden server counts as silent, so roll calls wait'],
+  ['modules/quorum/names.ts', 'member members members', 'a hidden voter counts as absent, as its messages wait too'],
+  ['modules/quorum/other-lists.ts', 'members', 'a later round checks a server that has appeared'],
+  ['modules/quorum/voter.ts', 'member', 'caches the result of names.ts'],
+  ['modules/ring/ring.ts', 'members member arrivingServers', 'the application gets the owners; a leaver adds the rest'],
+  ['modules/ring/router.ts', 'arrivingServers', 'a call waits until they appear'],
+  ['modules/store/download.ts', 'member member', 'the replica compares only with members that have appeared'],
+  ['modules/store/handover.ts', 'arrivingServers', 'they are new, and may still open the store'],
+  ['modules/store/network.ts', 'members', 'includes leaves, and runs after a join, which waits for metadata'],
+  ['modules/store/peers.ts', 'arrivingServers members', "adds to the replica's list; option members reads metadata"],
+  ['modules/store/readiness.ts', 'member arrivingServers', 'a synced member has appeared; a leaf waits for the rest'],
+  ['modules/streams/router.ts', 'serverIds', 'the producer of a run may be dead'],
+  ['server/jobs.ts', 'member members members members', 'reads metadata; a leader that sees nobody leads until it ends'],
+  ['server/one-port.node.ts', 'members', 'decides on a warning, which is checked again'],
+];
+
+test('each other way to find members has a reason', () => {
+  const found: Record<string, string> = {};
+  for (const { path, tree } of house.values()) {
+    const calls: string[] = [];
+    const visit = (node: Node): void => {
+      ts.forEachChild(node, visit);
+      if (!ts.isCallExpression(node) || !ts.isPropertyAccessExpression(node.expression)) return;
+      const { expression, name } = node.expression;
+      // `options.members` is a store's filter.
+      const isExempt = /(host|options)$/i.test(expression.getText(tree));
+      if (/^(arrivingServers|serverIds)$/.test(name.text) || (/^members?$/.test(name.text) && !isExempt))
+        calls.push(name.text);
+    };
+    if (/^src\/(modules|backend|server|adapters)\//.test(path) && !path.startsWith(ADMIN)) visit(tree);
+    if (calls.length > 0) found[relative('src', path)] = calls.join(' ');
+  }
+  expect(found, 'use host.servers() or host.member(), or add the reason to MEMBER_CALLS').toEqual(
+    Object.fromEntries(MEMBER_CALLS.map(([file, calls]) => [file, calls])),
+  );
+});
+
 const BUILTIN =
   /^(assert|buffer|child_process|crypto|dgram|dns|events|fs|http|http2|https|net|os|path|process|stream|timers|tls|url|util|worker_threads|zlib)(\/|$)/;
 
