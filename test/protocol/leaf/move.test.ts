@@ -39,3 +39,8 @@ test('a leaf stays until the successor is withdrawn', () => {
 test('a renewing leaf stays after a successor is withdrawn', () => {
   expect(staysAfter([bye(RENEWAL), bye(SUCCESSOR), withdrawal])).toBe(true);
 });
+
+test('a late member list does not end the move', () => {
+  const list: NativePacket = { type: 'state', from: GATEWAY, records: [], last: true, whole: false };
+  expect([staysAfter([bye(OTHER), list]), staysAfter([bye(SUCCESSOR), list])]).toEqual([false, true]);
+});
