@@ -153,3 +153,16 @@ describe('a server with leaves', () => {
     await expect(h.within(sent, 10_000)).rejects.toEqual(code('ERR_UNREACHABLE'));
   });
 });
+
+test('urgent requests succeed while the link dips below a trickle', async () => {
+  const { h, server, leaf, link } = await world(KBIT_128);
+  server.shell.responder.handle(renew, ({ data }) => data);
+  const results: Promise<unknown>[] = [];
+  for (let n = 0; n < 600; n++) {
+    link.bytesPerS = n > 50 && n < 350 ? 2000 : KBIT_128;
+    void server.broadcast(file, bytes(320));
+    if (n % 20 === 0) results.push(leaf.request(server.id, renew, 1).catch((error) => error.code));
+    await h.clock.advance(100);
+  }
+  expect(new Set(await h.within(Promise.all(results), 10_000))).toEqual(new Set([1]));
+});

@@ -71,9 +71,11 @@ function marksAt(kbitPerS: number): number {
   return marks;
 }
 
-test('only traffic well below 52 kbit/s goes without marks', () => {
-  expect(marksAt(30)).toBe(0);
-  expect(marksAt(40)).toBeGreaterThan(10);
+test('a trickle gets a mark only every 16 KiB', () => {
+  const bytesPerMark = (kbitPerS: number) => (kbitPerS * 7500) / marksAt(kbitPerS);
+  expect(bytesPerMark(30)).toBeGreaterThan(16_000);
+  expect(bytesPerMark(30)).toBeLessThan(18_000);
+  expect(bytesPerMark(64)).toBeLessThan(9000);
 });
 
 test('a silence earns no credit for a later burst', () => {
