@@ -5,7 +5,7 @@ import { uuidV7 } from '../../src/cluster/uuid.js';
 import { type ClusterOptions, createCluster, DEFAULT_LIMITS, PRESETS } from '../../src/index.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
 import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
-import { alone, code } from '../support/cluster-harness.js';
+import { alone, code, Harness } from '../support/cluster-harness.js';
 
 const transport = createMemoryNetwork().transport();
 const resolve = (options: Partial<ClusterOptions> = {}) => resolveOptions({ transport, ...options }, uuidV7);
@@ -154,9 +154,12 @@ test('the transport can still start after an error', async () => {
     code: 'ERR_TOO_LARGE',
   });
   const started = network.transport({ address: 'own' });
-  await expect(createCluster({ transport: started, signal: { aborted: false } as never })).rejects.toThrow(
+  const { clock } = new Harness();
+  const schedule = vi.spyOn(clock, 'schedule');
+  await expect(createCluster({ transport: started, clock, signal: { aborted: false } as never })).rejects.toThrow(
     'addEventListener',
   );
+  expect(schedule).not.toHaveBeenCalled();
   await using first = await createCluster({ transport: own });
   await expect(createCluster({ transport: network.transport({ address: 'own' }) })).rejects.toMatchObject({
     code: 'ERR_ADDRESS_IN_USE',
