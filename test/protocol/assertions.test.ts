@@ -31,9 +31,13 @@ test('failed assertions are counted, logged once, and stop nothing', async () =>
 
 test('a simulation counts a failed assertion, and continues', () => {
   const sim = createSimulation({ seed: 1, members: 2 });
-  const free = sim.at(0).core.capacity.outgoing.reserve(128, 0);
+  const { capacity, limits } = sim.at(0).core;
+  const free = capacity.outgoing.reserve(128, 0);
   free?.();
   free?.();
+  let reserved = 0;
+  while (capacity.outgoing.reserve(128, 0)) reserved++;
+  expect(reserved).toBe(limits.pendingRequestsMax);
   sim.run(1000);
   expect(sim.stats(0).assertionsFailed).toBe(1);
   expect(checkAssertions).toThrow('a request ends once');

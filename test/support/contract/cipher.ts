@@ -141,9 +141,9 @@ export function cipherContract({ test, assert }: TestApi, kind: CipherKind): voi
       assert.equal(await cipher.open(await kind.create([key(2)]).seal(text, NONE), NONE), undefined);
     });
 
-    check('a member with an unsupported key does not start', async () => {
+    check('with an unsupported key, a start with join fails', async () => {
       const cipher = kind.create([key(5, unusableKeyBytes)]);
-      const started = createCluster({ transport: createMemoryNetwork().transport(), cipher });
+      const started = createCluster({ transport: createMemoryNetwork().transport(), cipher, join: ['seed'] });
       assert.equal(
         await started.then(
           (member) => member.close(),
