@@ -18,7 +18,7 @@ import { entries, frameworks, singleFile } from './entries.mjs';
 const LEAF_BYTES_MAX = 47_400;
 
 /** Limit for a client in a page, likewise. */
-const CLIENT_BYTES_MAX = 25_450;
+const CLIENT_BYTES_MAX = 24_750;
 /** The single file has a leaf and a client, which share about half of the client's code. */
 const SINGLE_BYTES_MAX = 58_900;
 
