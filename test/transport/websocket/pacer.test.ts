@@ -91,3 +91,13 @@ test('a trickle behind unacknowledged bytes fills the window', () => {
   for (let n = 1; n <= 50; n++) sender.write(new Uint8Array(100), false, n * 1000);
   expect(sender.queuedBytes).toBeGreaterThan(0);
 });
+
+test('the wait for an acknowledgement earns no credit', () => {
+  const sent: Message[] = [];
+  const sender = pacer((message) => sent.push(message));
+  sender.write(piece, false, 0);
+  sender.write(new Uint8Array(4000), false, 0);
+  sender.receive('ok 0', 1000);
+  sender.write(new Uint8Array(100), false, 1000);
+  expect(sent.filter((message) => message === 'mark')).toHaveLength(2);
+});
