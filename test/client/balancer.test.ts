@@ -182,6 +182,18 @@ describe.each(KINDS)('a %s', (kind) => {
   });
 });
 
+test('clients asked after the successor has left do not stay', async () => {
+  const w = await clientWorld(2);
+  const [old, next] = w.servers;
+  // Several times as many as are asked to move at first.
+  const clients = range(150).map((at) => w.client(`visitor ${at}`));
+  await w.wait(Promise.all(clients.map((one) => one.whenReady())));
+  const left = old.cluster.leave();
+  await w.h.clock.advance(100);
+  void w.stop(next);
+  await w.wait(left, 800);
+});
+
 test('a closing gateway on Bun responds with 503', async () => {
   const [{ gateway }] = (await clientWorld(1)).servers;
   const server = { requestIP: () => null, upgrade: () => true };
