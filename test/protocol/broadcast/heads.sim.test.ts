@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import type { Core } from '../../../src/protocol/member.js';
 import { createSimulation, type Simulation } from '../../../src/testing/index.js';
-import { joined, until } from '../../support/sim/cluster.js';
+import { joined, until, upTo } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
@@ -20,6 +20,43 @@ function replace(sim: Simulation, old: number): number {
   sim.run(2000);
   return next;
 }
+
+/** Longer than the caches, and than TCP tries to deliver. */
+const LONG_CUT_MS = 1_000_000;
+
+test('every server reports a gap when a sender returns', 3, (seed) => {
+  const sim = joined(seed, 12);
+  const others = upTo(12).slice(1);
+  sim.run(6000);
+  sim.partition([[0], others]);
+  sim.run(30_000);
+  sim.broadcast(0, 'missed');
+  sim.run(LONG_CUT_MS);
+  sim.heal();
+  sim.run(60_000);
+  expect(others.map((at) => gaps(sim, at))).toEqual(others.map(() => [0]));
+});
+
+test('a head that comes late reaches all new servers', 3, (seed) => {
+  const sim = joined(seed, 2);
+  sim.run(6000);
+  sim.cut(0, 1);
+  sim.run(90_000);
+  sim.broadcast(0, 'missed');
+  sim.run(70_000);
+  const later = upTo(16).map(() => sim.addMember());
+  sim.partition([[0], [1, ...later]]);
+  for (const member of later) sim.join(member, 1);
+  sim.run(7000);
+  sim.leave(1);
+  sim.run(20_000);
+  sim.heal();
+  sim.join(0, later[0] as number);
+  sim.run(15_000);
+  const hasHead = (at: number) => [...(sim.at(at).core as Core).broadcasts.heads()].length > 0;
+  expect(later.filter((at) => !hasHead(at))).toEqual([]);
+  expect(later.flatMap((at) => gaps(sim, at))).toEqual([]);
+});
 
 test('a head outlasts two deploys', 5, (seed) => {
   const sim = joined(seed, 2);

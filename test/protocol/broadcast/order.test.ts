@@ -33,7 +33,7 @@ test.each([false, true])('a lower id of a forgotten sender causes a gap if recen
     mint: () => 1n,
     members: { get: () => ({}) },
     history: { isTooOld: () => !isRecent },
-    tree: { cache: {} },
+    tree: { cache: {}, announceHead() {} },
     leaves: {},
     drop() {},
     assert,
