@@ -85,6 +85,15 @@ test('leave() warns when no neighbor confirms a large broadcast', async () => {
   expect(logger.lines.filter((line) => /^warn.*last broadcasts/.test(line))).toHaveLength(1);
 });
 
+test('leave() warns of broadcasts when no seed has responded', async () => {
+  const { h } = await servers();
+  const logger = recorder();
+  const script = await h.member({ join: 'nowhere', logger });
+  await h.within(script.broadcast(note, new Uint8Array(1)), 11_000);
+  await h.within(script.leave(), 1000);
+  expect(logger.lines).toContainEqual(expect.stringMatching(/^warn.*leaving before another member has confirmed/));
+});
+
 test('calls wait for a join() that is not awaited', async () => {
   const { h, got } = await servers();
   const script = await h.member();
