@@ -2,7 +2,7 @@
 import { describe, expect } from 'vitest';
 import { Random } from '../../../src/protocol/random.js';
 import type { Simulation } from '../../../src/testing/index.js';
-import { connected, upTo } from '../../support/sim/cluster.js';
+import { connected, until, upTo } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
@@ -101,6 +101,8 @@ for (const kind of ['new', 'restarted', 'late'] as const) {
     sim.deliveries.length = 0;
     sim.join(member, 1);
     sim.run(50);
+    // Until the sender knows of a restart, the new process gets what is sent to the old one.
+    until(sim, () => sim.at(1).look(sim.id(member))?.incarnation === sim.at(member).core.self.incarnation, 10_000);
     sim.broadcast(1, ['new']);
     sim.run(5000);
     expect(sim.deliveries.filter(({ to }) => to === member).map(({ data }) => data)).toEqual([['new']]);

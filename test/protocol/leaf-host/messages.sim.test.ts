@@ -91,7 +91,9 @@ test('delivers what a leaf sends while it changes gateways', 4, (seed) => {
   sim.setMetadata(leaf, { name: 'Ada' });
   sim.run(3000);
   sim.crash(0);
-  until(sim, () => sim.gatewayOf(leaf) === undefined, 100);
+  // The leaf may be back within a step of `until`.
+  for (let ms = 0; ms < 100 && sim.gatewayOf(leaf) === 0; ms += 0.25) sim.run(0.25);
+  expect(sim.gatewayOf(leaf)).toBeUndefined();
   sim.broadcast(leaf, 'on my way');
   const sent = sim.send(leaf, 4, 'only you');
   const asked = sim.request(leaf, 4, 'you?', { timeoutMs: 5000 });
