@@ -1,5 +1,6 @@
 /** What a server that was cut off, or ready before its first contact, learns of the broadcasts that it lacks. */
 import { expect } from 'vitest';
+import type { Held } from '../../../src/protocol/broadcast/message-cache.js';
 import type { Core } from '../../../src/protocol/member.js';
 import { createSimulation, type Simulation } from '../../../src/testing/index.js';
 import { joined, until, upTo } from '../../support/sim/cluster.js';
@@ -56,6 +57,32 @@ test('a head that comes late reaches all new servers', 3, (seed) => {
   const hasHead = (at: number) => [...(sim.at(at).core as Core).broadcasts.heads()].length > 0;
   expect(later.filter((at) => !hasHead(at))).toEqual([]);
   expect(later.flatMap((at) => gaps(sim, at))).toEqual([]);
+});
+
+test('more heads than a member keeps cause no storm', 1, (seed) => {
+  const sim = joined(seed, 4);
+  sim.run(6000);
+  const sent = () => upTo(4).reduce((sum, at) => sum + (sim.stats(at).ihavesSent ?? 0), 0);
+  const before = sent();
+  const messageId = sim.at(0).core.self.incarnation - 1n;
+  const idOf = (n: number) => `018f0000-0000-7000-8000-${String(n).padStart(12, '0')}`;
+  const messages = upTo(1100).map((n) => ({ origin: idOf(n), messageId, hops: 255 }));
+  sim.inject(0, { type: 'ihave', from: sim.id(1), messages });
+  for (let ms = 0; ms < 6000 && sent() === before; ms++) sim.run(1);
+  expect(sent()).toBe(before);
+});
+
+test('a head that comes back confirms no broadcast', 3, (seed) => {
+  const sim = joined(seed, 2);
+  sim.run(6000);
+  sim.cut(0, 1);
+  sim.broadcast(0, 'unconfirmed');
+  sim.run(1);
+  const { tree } = sim.at(0).core as Core;
+  const [held] = tree.cache.all();
+  sim.inject(0, { type: 'ihave', from: sim.id(1), messages: [{ ...(held as Held), hops: 255 }] });
+  sim.run(10);
+  expect(held?.isConfirmed).toBe(false);
 });
 
 test('a head outlasts two deploys', 5, (seed) => {
