@@ -53,7 +53,7 @@ interface PendingGraft extends MessageName {
   requested: MemberId[];
   /** A peer no longer has it. */
   isRefused: boolean;
-  readonly mayBeCached: boolean;
+  readonly cachedForMs: number;
   readonly sinceMs: number;
   /** When we last asked, and when we last saw that the message may still come. */
   requestedMs: number;
@@ -100,9 +100,9 @@ export class PendingGrafts {
   /**
    * A peer has a message that we lack.
    * @param isBlocking - a later message has arrived and waits for it.
-   * @param mayBeCached - if this peer refuses it, one that is not our neighbor yet may still have it.
+   * @param cachedForMs - if this peer refuses it, one that is not our neighbor yet may have it for this long.
    */
-  add({ origin, messageId }: MessageName, source: MemberId, isBlocking = false, mayBeCached = false): void {
+  add({ origin, messageId }: MessageName, source: MemberId, isBlocking = false, cachedForMs = 0): void {
     const key = `${origin}${messageId}`;
     const { nowMs, timing } = this.context;
     const isUrgent = isBlocking || nowMs - this.#brokenMs < HURRY_MS;
@@ -122,7 +122,7 @@ export class PendingGrafts {
         sources: [source],
         requested: [],
         isRefused: false,
-        mayBeCached,
+        cachedForMs,
         ...times,
       });
       this.#arm(dueMs);
@@ -216,7 +216,7 @@ export class PendingGrafts {
       return true;
     }
     const isBlocking = this.tree.blocks(origin);
-    const hasNoSource = requested.length === 0 && !pending.mayBeCached;
+    const hasNoSource = requested.length === 0 && pending.cachedForMs <= 0;
     // An unknown origin's record may still be in flight, and we need it to report a loss.
     const isHopeless = pending.isRefused && (hasNoSource || isBlocking) && members.get(origin) !== undefined;
     const timeoutMs = isHopeless ? timing.probeTimeoutMs : isBlocking || pending.isRefused ? BLOCKING_MS : AGE_MS;
@@ -225,7 +225,8 @@ export class PendingGrafts {
       const row = members.get(id);
       return row && supports(row, 'relay') && isActive(row);
     });
-    if (nowMs - pending.hopeMs >= (isAwaited ? AGE_MS : timeoutMs)) return false;
+    const mayBeOffered = !isBlocking && nowMs < pending.sinceMs + pending.cachedForMs;
+    if (!mayBeOffered && nowMs - pending.hopeMs >= (isAwaited ? AGE_MS : timeoutMs)) return false;
     // Our graft may have been lost, so repeat it. Skip members before 0.2.0, which would resend a message that is in
     // flight.
     if (nowMs - pending.requestedMs >= (isFlowing ? BLOCKING_MS : RETRY_MS)) {

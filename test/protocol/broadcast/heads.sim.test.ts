@@ -1,6 +1,6 @@
 /** What a server that was cut off, or ready before its first contact, learns of the broadcasts that it lacks. */
 import { expect } from 'vitest';
-import type { Held } from '../../../src/protocol/broadcast/message-cache.js';
+import { AGE_MS, type Held } from '../../../src/protocol/broadcast/message-cache.js';
 import type { Core } from '../../../src/protocol/member.js';
 import { createSimulation, type Simulation } from '../../../src/testing/index.js';
 import { joined, until, upTo } from '../../support/sim/cluster.js';
@@ -59,17 +59,41 @@ test('a head that comes late reaches all new servers', 3, (seed) => {
   expect(later.flatMap((at) => gaps(sim, at))).toEqual([]);
 });
 
-test('more heads than a member keeps cause no storm', 1, (seed) => {
-  const sim = joined(seed, 4);
+for (const when of ['before', 'after']) {
+  test(`over 1,024 heads from ${when} the join cause no storm`, 1, (seed) => {
+    const sim = joined(seed, 4);
+    sim.run(6000);
+    const { hlc, self } = sim.at(0).core;
+    const messageId = when === 'before' ? self.incarnation - 1n : hlc.physical(sim.nowMs);
+    sim.run(60_000);
+    const sent = () => upTo(4).reduce((sum, at) => sum + (sim.stats(at).ihavesSent ?? 0), 0);
+    const before = sent();
+    const idOf = (n: number) => `018f0000-0000-7000-8000-${String(n).padStart(12, '0')}`;
+    const messages = upTo(1100).map((n) => ({ origin: idOf(n), messageId, hops: 255 }));
+    sim.inject(0, { type: 'ihave', from: sim.id(1), messages });
+    for (let ms = 0; ms < 15_000 && sent() === before; ms += 2) sim.run(2);
+    expect(sent()).toBe(before);
+  });
+}
+
+test('a head waits as long as its sender caches the broadcast', 3, (seed) => {
+  const sim = joined(seed, 2);
   sim.run(6000);
-  const sent = () => upTo(4).reduce((sum, at) => sum + (sim.stats(at).ihavesSent ?? 0), 0);
-  const before = sent();
-  const messageId = sim.at(0).core.self.incarnation - 1n;
-  const idOf = (n: number) => `018f0000-0000-7000-8000-${String(n).padStart(12, '0')}`;
-  const messages = upTo(1100).map((n) => ({ origin: idOf(n), messageId, hops: 255 }));
-  sim.inject(0, { type: 'ihave', from: sim.id(1), messages });
-  for (let ms = 0; ms < 6000 && sent() === before; ms++) sim.run(1);
-  expect(sent()).toBe(before);
+  sim.cut(0, 1);
+  sim.run(30_000);
+  sim.broadcast(0, 'late');
+  sim.run(2000);
+  const next = sim.addMember();
+  sim.cut(0, next);
+  sim.join(next, 1);
+  sim.run(8000);
+  sim.heal();
+  sim.cut(0, 1);
+  sim.join(0, next);
+  sim.run(15_000);
+  sim.heal();
+  sim.run(60_000);
+  expect([got(sim, 1), gaps(sim, 1)]).toEqual([['late'], []]);
 });
 
 test('a head that comes back confirms no broadcast', 3, (seed) => {
@@ -97,7 +121,7 @@ test('a head outlasts two deploys', 5, (seed) => {
   sim.run(15_000);
   expect(gaps(sim, 0)).toEqual([]);
   sim.join(0, last);
-  sim.run(15_000);
+  sim.run(AGE_MS - 30_000);
   expect([got(sim, 0), gaps(sim, 0), gaps(sim, last)]).toEqual([[], [1], []]);
 });
 
@@ -112,7 +136,7 @@ test('a head of a sender that nobody knows causes one gap', 5, (seed) => {
   sim.run(5000);
   sim.heal();
   sim.join(0, last);
-  sim.run(20_000);
+  sim.run(AGE_MS - 20_000);
   expect(gaps(sim, 0)).toEqual([undefined]);
   sim.join(sim.addMember(), last);
   sim.run(20_000);
