@@ -160,6 +160,18 @@ export class PendingGrafts {
     return true;
   }
 
+  /** Gives up the messages that a peer has refused, because this member is leaving. */
+  giveUpRefused(): void {
+    this.#giveUp([...this.#pending.values()].filter((pending) => pending.isRefused && this.tree.needs(pending)));
+  }
+
+  /** The latest message of each origin covers its earlier ones. */
+  #giveUp(lost: readonly PendingGraft[]): void {
+    const latest = new Map<MemberId, PendingGraft>();
+    for (const one of lost) if (one.messageId > (latest.get(one.origin)?.messageId ?? 0n)) latest.set(one.origin, one);
+    for (const pending of latest.values()) this.tree.giveUp(pending, pending.sinceMs);
+  }
+
   #rest(): void {
     this.#flows.clear();
     this.#sendingMs.clear();
@@ -173,7 +185,7 @@ export class PendingGrafts {
     this.context.schedule(dueMs - this.context.nowMs, () => {
       if (this.#armedMs !== dueMs) return;
       this.#armedMs = Number.POSITIVE_INFINITY;
-      const lost = new Map<MemberId, PendingGraft>();
+      const lost: PendingGraft[] = [];
       let nextMs = Number.POSITIVE_INFINITY;
       for (const [key, pending] of this.#pending) {
         const isDue = pending.dueMs <= this.context.nowMs;
@@ -181,10 +193,10 @@ export class PendingGrafts {
         else if (isDue && !this.#pursue(pending)) {
           this.#pending.delete(key);
           this.context.count('broadcastsMissed');
-          if (pending.messageId > (lost.get(pending.origin)?.messageId ?? 0n)) lost.set(pending.origin, pending);
+          lost.push(pending);
         } else nextMs = Math.min(nextMs, pending.dueMs);
       }
-      for (const pending of lost.values()) this.tree.giveUp(pending, pending.sinceMs);
+      this.#giveUp(lost);
       if (this.#pending.size === 0) this.#rest();
       this.#arm(nextMs);
     });

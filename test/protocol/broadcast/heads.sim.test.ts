@@ -76,7 +76,8 @@ for (const when of ['before', 'after']) {
   });
 }
 
-test('a head waits as long as its sender caches the broadcast', 3, (seed) => {
+/** Member 1 has had the head of member 0 from a new server for 15 s, and does not reach member 0. */
+function awaitingHead(seed: number): Simulation {
   const sim = joined(seed, 2);
   sim.run(6000);
   sim.cut(0, 1);
@@ -91,9 +92,20 @@ test('a head waits as long as its sender caches the broadcast', 3, (seed) => {
   sim.cut(0, 1);
   sim.join(0, next);
   sim.run(15_000);
+  return sim;
+}
+
+test('a head waits as long as its sender caches the broadcast', 3, (seed) => {
+  const sim = awaitingHead(seed);
   sim.heal();
   sim.run(60_000);
   expect([got(sim, 1), gaps(sim, 1)]).toEqual([['late'], []]);
+});
+
+test('a member that leaves reports the head that it awaits', 3, (seed) => {
+  const sim = awaitingHead(seed);
+  sim.leave(1);
+  expect(gaps(sim, 1)).toEqual([0]);
 });
 
 test('a head that comes back confirms no broadcast', 3, (seed) => {
