@@ -167,9 +167,14 @@ class Runner {
 
   #facts(): Facts {
     const { sim, health } = this.#world;
+    // A Go peer joins only once. If it restarts while its seeds are down, nobody knows that it is back.
+    const isUnjoined = (member: number) => {
+      const go = this.#world.go(member);
+      return go !== undefined && sim.running().every((other) => go.stateOf(other) === 'unknown');
+    };
     return {
       nowMs: () => sim.nowMs,
-      isWell: (member, forMs) => health.isWell(member, forMs),
+      isWell: (member, forMs) => health.isWell(member, forMs) && !isUnjoined(member),
       tableFrom: (member) => {
         if (!this.#world.isLeaf(member)) return undefined;
         // The leaf may still believe that it is attached to an earlier process of its gateway.
