@@ -198,6 +198,33 @@ test('the head of a removed sender causes no gap', 5, (seed) => {
   expect([sim.losses, heads()]).toEqual([[], []]);
 });
 
+test('a forgotten sender that returns gives leaves no gap', 5, (seed) => {
+  const sim = joined(seed, 3);
+  sim.gateway(0);
+  const leaf = sim.addLeaf({ gateways: [0] });
+  sim.run(6000);
+  sim.broadcast(1, 'delivered');
+  sim.run(100_000);
+  const next = sim.addMember();
+  sim.gateway(next);
+  sim.join(next, 0);
+  sim.run(7000);
+  sim.join(leaf, next);
+  sim.handOver(0);
+  sim.run(3000);
+  expect(sim.gatewayOf(leaf)).toBe(next);
+  sim.forget(next, 1);
+  sim.run(1000);
+  sim.join(next, 1);
+  sim.run(5000);
+  // A neighbor that returns announces the head again.
+  sim.partition([[2], [0, 1, next, leaf]]);
+  sim.run(30_000);
+  sim.heal();
+  sim.run(60_000);
+  expect([got(sim, leaf), gaps(sim, leaf)]).toEqual([['delivered'], []]);
+});
+
 test('a recent head waits for a neighbor that has the broadcast', 5, (seed) => {
   const sim = joined(seed, 2);
   sim.run(6000);
