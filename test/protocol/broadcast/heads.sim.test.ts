@@ -225,6 +225,30 @@ test('a forgotten sender that returns gives leaves no gap', 5, (seed) => {
   expect([got(sim, leaf), gaps(sim, leaf)]).toEqual([['delivered'], []]);
 });
 
+test('the head of a forgotten sender is passed on again', 4, (seed) => {
+  const sim = joined(seed, 2);
+  sim.run(6000);
+  sim.cut(0, 1);
+  sim.run(30_000);
+  sim.broadcast(1, 'missed');
+  sim.run(70_000);
+  const later = upTo(24).map(() => sim.addMember());
+  sim.partition([[0], [1, ...later]]);
+  for (const member of later) sim.join(member, 1);
+  sim.run(7000);
+  sim.partition([[0], [1], later]);
+  sim.run(30_000);
+  for (const member of later) sim.forget(member, 1);
+  sim.heal();
+  sim.partition([[1], [0, ...later]]);
+  sim.join(0, later[0] as number);
+  sim.run(30_000);
+  sim.heal();
+  sim.join(1, later[5] as number);
+  sim.run(90_000);
+  expect(gaps(sim, 0)).toEqual([1]);
+});
+
 test('a recent head waits for a neighbor that has the broadcast', 5, (seed) => {
   const sim = joined(seed, 2);
   sim.run(6000);
