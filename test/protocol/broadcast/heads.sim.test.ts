@@ -198,7 +198,8 @@ test('the head of a removed sender causes no gap', 5, (seed) => {
   expect([sim.losses, heads()]).toEqual([[], []]);
 });
 
-test('a forgotten sender that returns gives leaves no gap', 5, (seed) => {
+/** What a leaf sees when its new gateway forgets a sender, and then learns its head again. */
+function forgetSender(seed: number, returns: boolean) {
   const sim = joined(seed, 3);
   sim.gateway(0);
   const leaf = sim.addLeaf({ gateways: [0] });
@@ -213,16 +214,27 @@ test('a forgotten sender that returns gives leaves no gap', 5, (seed) => {
   sim.handOver(0);
   sim.run(3000);
   expect(sim.gatewayOf(leaf)).toBe(next);
+  sim.leave(0);
+  if (!returns) sim.leave(1);
+  sim.run(3000);
   sim.forget(next, 1);
   sim.run(1000);
-  sim.join(next, 1);
+  if (returns) sim.join(next, 1);
   sim.run(5000);
   // A neighbor that returns announces the head again.
-  sim.partition([[2], [0, 1, next, leaf]]);
+  sim.partition([[2], [1, next, leaf]]);
   sim.run(30_000);
   sim.heal();
   sim.run(60_000);
-  expect([got(sim, leaf), gaps(sim, leaf)]).toEqual([['delivered'], []]);
+  return { got: got(sim, leaf), gaps: gaps(sim, leaf) };
+}
+
+test('a forgotten sender that returns gives leaves no gap', 5, (seed) => {
+  expect(forgetSender(seed, true)).toEqual({ got: ['delivered'], gaps: [] });
+});
+
+test('a forgotten sender that has left gives leaves no gap', 5, (seed) => {
+  expect(forgetSender(seed, false)).toEqual({ got: ['delivered'], gaps: [] });
 });
 
 test('the head of a forgotten sender is passed on again', 4, (seed) => {
