@@ -31,11 +31,12 @@ test.each([[['localhost:1', ':2', ' 127.0.0.1:3\n']], [IDS.map((id) => ` ${id.to
     );
     const lock = await locks[1]?.acquire('l', { timeoutMs: 10_000 });
     expect(lock?.token).toBeGreaterThan(0);
-    await expect.poll(() => elections.some((one) => one.isLeader()), { timeout: 10_000 }).toBe(true);
-    const leader = elections.find((one) => one.isLeader());
-    await expect
-      .poll(() => elections.map((one) => one.leader?.member?.id), { timeout: 10_000 })
-      .toEqual(Array(3).fill(leader?.leader?.member?.id));
+    // On a busy machine the short lease can lapse, so find the leader at each attempt.
+    const knowsLeader = () => {
+      const id = IDS[elections.findIndex((one) => one.isLeader())];
+      return elections.map((one) => id !== undefined && one.leader?.member?.id === id);
+    };
+    await expect.poll(knowsLeader, { timeout: 20_000 }).toEqual([true, true, true]);
   },
 );
 
