@@ -11,9 +11,10 @@ export class PeerState {
   isIntroduced = false;
   /** Whether the peer has finished starting, and so has taken over this hub's epochs. */
   isActive = false;
-  /** The hubs that the peer is linked to, and those that it cannot reach. */
+  /** The hubs that the peer is linked to. */
   readonly hubs = new Set<MemberId>();
-  readonly missing = new Set<MemberId>();
+  /** The hubs that it cannot reach, and since when. That is 0 if it was before this link opened. */
+  readonly missing = new Map<MemberId, number>();
   /** From its latest frame that arrived in order and left no operations queued. */
   epoch = 0;
   /** The epochs that the peer accepted when the link opened. */

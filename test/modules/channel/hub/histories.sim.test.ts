@@ -194,3 +194,22 @@ each('a server that starts cut off from another causes a gap there', 5, async (s
   }
   await check(world);
 });
+
+each('a new server reports what another missed before a crash', 5, async (seed) => {
+  const world = setUp(seed, 3);
+  const [cutOff, , crashing] = world.serving as [Server, Server, Server];
+  const gather = (at: Server, ms: number) => {
+    for (const endMs = world.nowMs + ms; world.nowMs < endMs; world.advance(100))
+      for (const browser of world.browsers) if (browser.server !== at) browser.move(20);
+  };
+  world.partition(cutOff, crashing, 60_000);
+  gather(cutOff, 25_000);
+  const started = world.start();
+  world.partition(started, crashing, 60_000);
+  gather(started, 2000);
+  for (const channel of CHANNELS) crashing.publish(channel);
+  // The new server gives up on it after the crash, and usually before the third one has noticed.
+  world.advance(900);
+  crashing.crash();
+  await check(world);
+});
