@@ -195,21 +195,36 @@ each('a server that starts cut off from another causes a gap there', 5, async (s
   await check(world);
 });
 
-each('a new server reports what another missed before a crash', 5, async (seed) => {
-  const world = setUp(seed, 3);
+/** Moves the browsers until they are at one server, while another one publishes. */
+function gather(world: World, at: Server, publisher: Server, ms: number): void {
+  for (const endMs = world.nowMs + ms; world.nowMs < endMs; world.advance(100)) {
+    if (publisher.state === 'serving') publisher.publish(world.pick(CHANNELS) as string);
+    for (const browser of world.browsers) if (browser.server !== at) browser.move(20);
+  }
+}
+
+each('a new server reports what another missed before a crash', 150, async (seed) => {
+  const world = setUp(seed);
   const [cutOff, , crashing] = world.serving as [Server, Server, Server];
-  const gather = (at: Server, ms: number) => {
-    for (const endMs = world.nowMs + ms; world.nowMs < endMs; world.advance(100))
-      for (const browser of world.browsers) if (browser.server !== at) browser.move(20);
-  };
   world.partition(cutOff, crashing, 60_000);
-  gather(cutOff, 25_000);
+  gather(world, cutOff, crashing, 10_000 + world.random.below(15_000));
+  const crashesFirst = seed % 3 === 0;
+  if (crashesFirst) crashing.crash();
   const started = world.start();
   world.partition(started, crashing, 60_000);
-  gather(started, 2000);
-  for (const channel of CHANNELS) crashing.publish(channel);
-  // The new server gives up on it after the crash, and usually before the third one has noticed.
-  world.advance(900);
-  crashing.crash();
+  gather(world, started, crashing, 1000 + world.random.below(7000));
+  if (!crashesFirst) crashing.crash();
   await check(world);
+});
+
+each('a cut-off server reports the later crash only once', 5, (seed) => {
+  const world = setUp(seed, 5);
+  const [cutOff, crashing] = world.serving as [Server, Server];
+  world.partition(cutOff, crashing, 60_000);
+  gather(world, cutOff, crashing, 25_000);
+  const crashMs = world.nowMs;
+  crashing.crash();
+  world.advance(20_000);
+  const gaps = world.browsers.map(({ gapsMs }) => gapsMs.filter((ms) => ms > crashMs).length);
+  expect(gaps).toEqual(world.browsers.map(() => 1));
 });
