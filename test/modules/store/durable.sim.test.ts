@@ -206,13 +206,23 @@ seeded(5)(
   async (seed) => {
     const world = new DurableWorld(seed);
     world.limits = { ...world.limits, cellsMax: 64 };
+    /** When a process last needed room while it was mostly full of unsaved entries. */
+    const crowdedMs = new Map<Process, number>();
+    const start = () => {
+      const one = world.start();
+      const makeRoom = one.replica.makeRoom.bind(one.replica);
+      one.replica.makeRoom = (entries) => {
+        if (one.unsaved >= 0.75 * world.limits.cellsMax) crowdedMs.set(one, world.nowMs);
+        return makeRoom(entries);
+      };
+    };
     const leaf = world.start(false);
     const live: Extract<Write, { type: 'put' }>[] = [];
     const servers = () => world.processes.filter(({ durable }) => durable);
     world.isCalm = false;
     for (let n = 0; n < 200; n++) {
       if (n > 0 && world.fails(0.03)) for (const one of servers().slice(world.random.below(2))) one.kill();
-      while (servers().length < 2) world.start();
+      while (servers().length < 2) start();
       if (world.fails(0.03)) world.pick(world.processes).cutUntilMs = world.nowMs + world.random.below(40_000);
       await world.pass(400);
       const writer = world.pick(world.processes);
@@ -226,7 +236,8 @@ seeded(5)(
         ({ saved } = writer.write({ ...write, ttlMs }));
       } catch (error) {
         // Unsaved entries are never discarded. A returning leaf can fill the store with them for two rounds.
-        if (writer.unsaved < 0.75 * world.limits.cellsMax) throw error;
+        // A store that found no room looks again after a second.
+        if (world.nowMs - (crowdedMs.get(writer) ?? -Infinity) > 1000) throw error;
         await world.pass(5000);
         ({ saved } = writer.write({ ...write, ttlMs }));
       }
