@@ -12,6 +12,8 @@ const DELIVERY_MS = 1000;
 /** The backend lists an ended replica for this long. */
 const REGISTERED_MS = 15_000;
 const STEP_MS = 5000;
+/** Some message arrives within this time. */
+const QUIET_MS = 120_000;
 
 /** How often each thing happened, in one run or in many. */
 export class Counts extends Map<string, number> {
@@ -79,6 +81,9 @@ class Check {
     const isWaiting = () =>
       traffic.sent.some(({ from, isAccepted }) => from.isRunning && isAccepted === undefined) ||
       traffic.subscribers.some((one) => one.process.isRunning && this.#lacking(one).some((sent) => !hasGap(one, sent)));
+    const isQuiet = () => traffic.subscribers.every(({ received }) => received.size === 0);
+    // Sparse traffic may have sent nothing yet.
+    for (let ms = 0; ms < QUIET_MS && isQuiet(); ms += STEP_MS) await app.sleep(STEP_MS);
     app.isStopping = true;
     for (let ms = 0; ms < this.#settleMs && (!mayEndEarly || isWaiting()); ms += STEP_MS) await app.sleep(STEP_MS);
     for (const subscriber of traffic.subscribers) {
@@ -89,7 +94,7 @@ class Check {
         else this.#judge(sent, subscriber);
       }
     }
-    if (traffic.subscribers.every(({ received }) => received.size === 0)) app.fail('no message has arrived');
+    if (isQuiet()) app.fail('no message has arrived');
   }
 
   /** @param allowed - how many gaps a subscriber may have, beside the known ones. */

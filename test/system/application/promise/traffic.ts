@@ -40,7 +40,7 @@ export class Subscriber {
   sinceMs = Number.POSITIVE_INFINITY;
   readonly received = new Set<number>();
   readonly gaps: Gap[] = [];
-  /** When its member was connected again after an outage. */
+  /** When its leaf resumed after an outage. */
   readonly returnsMs: number[] = [];
 
   constructor(
@@ -105,7 +105,7 @@ export class Traffic implements Workload {
     const news = this.#subscriber('broadcast', member);
     cluster.on(TYPES.broadcast, ({ data }) => this.#receive(news, data));
     cluster.on('gap', (gap) => this.#gap(news, app.memberOf(gap.member?.id)));
-    cluster.on('status', ({ previous }) => previous === 'isolated' && news.returnsMs.push(member.nowMs));
+    cluster.on('resumed', () => news.returnsMs.push(member.nowMs));
     cluster.on('state', ({ member: { id, state } }) =>
       app.log(`${member.name}: ${app.memberOf(id)?.name} is ${state}`),
     );
