@@ -261,6 +261,36 @@ test('the head of a forgotten sender is passed on again', 4, (seed) => {
   expect(gaps(sim, 0)).toEqual([1]);
 });
 
+test('a relayed late head of a leaf causes a gap', 5, (seed) => {
+  const sim = joined(seed, 2);
+  for (const at of [0, 1]) sim.gateway(at);
+  const [sender, reader] = [sim.addLeaf({ gateways: [0] }), sim.addLeaf({ gateways: [1] })];
+  sim.run(6000);
+  sim.cut(0, 1);
+  sim.run(30_000);
+  sim.broadcast(sender, 'missed');
+  sim.run(70_000);
+  const [next, relay] = [sim.addMember(), sim.addMember()];
+  sim.gateway(next);
+  for (const at of [next, relay]) {
+    sim.cut(0, at);
+    sim.join(at, 1);
+  }
+  sim.run(7000);
+  sim.join(reader, next);
+  sim.handOver(1);
+  sim.run(3000);
+  sim.leave(1);
+  sim.run(10_000);
+  sim.heal();
+  sim.cut(0, next);
+  sim.join(0, relay);
+  sim.run(10_000);
+  sim.broadcast(sender, 'next');
+  sim.run(10_000);
+  expect([got(sim, reader), gaps(sim, reader)]).toEqual([['next'], [sender]]);
+});
+
 test('a recent head waits for a neighbor that has the broadcast', 5, (seed) => {
   const sim = joined(seed, 2);
   sim.run(6000);
