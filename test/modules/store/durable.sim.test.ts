@@ -206,14 +206,15 @@ seeded(5)(
   async (seed) => {
     const world = new DurableWorld(seed);
     world.limits = { ...world.limits, cellsMax: 64 };
-    /** When a process last needed room while it was mostly full of unsaved entries. */
+    /** When a process last found no room while it was mostly full of unsaved entries. */
     const crowdedMs = new Map<Process, number>();
     const start = () => {
       const one = world.start();
       const makeRoom = one.replica.makeRoom.bind(one.replica);
       one.replica.makeRoom = (entries) => {
-        if (one.unsaved >= 0.75 * world.limits.cellsMax) crowdedMs.set(one, world.nowMs);
-        return makeRoom(entries);
+        const fits = makeRoom(entries);
+        if (!fits && one.unsaved >= 0.75 * world.limits.cellsMax) crowdedMs.set(one, world.nowMs);
+        return fits;
       };
     };
     const leaf = world.start(false);

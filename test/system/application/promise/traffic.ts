@@ -105,7 +105,12 @@ export class Traffic implements Workload {
     const news = this.#subscriber('broadcast', member);
     cluster.on(TYPES.broadcast, ({ data }) => this.#receive(news, data));
     cluster.on('gap', (gap) => this.#gap(news, app.memberOf(gap.member?.id)));
-    cluster.on('resumed', () => news.returnsMs.push(member.nowMs));
+    let wasIsolated = false;
+    cluster.on('status', ({ previous }) => (wasIsolated ||= previous === 'isolated'));
+    cluster.on('resumed', () => {
+      if (wasIsolated) news.returnsMs.push(member.nowMs);
+      wasIsolated = false;
+    });
     cluster.on('state', ({ member: { id, state } }) =>
       app.log(`${member.name}: ${app.memberOf(id)?.name} is ${state}`),
     );
