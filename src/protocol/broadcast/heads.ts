@@ -12,6 +12,8 @@ const SENDERS_MAX = 1024;
 
 export class Heads {
   readonly #latest = new Map<MemberId, bigint>();
+  /** The limit was reached, so we or a neighbor may have dropped a head. */
+  wasFull = false;
 
   constructor(private readonly context: Pick<Context, 'members' | 'timing'> & { aheadMs(time: bigint): number }) {}
 
@@ -25,6 +27,7 @@ export class Heads {
     if (name.messageId <= this.of(name.origin)) return false;
     this.#latest.delete(name.origin);
     this.#latest.set(name.origin, name.messageId);
+    this.wasFull ||= this.#latest.size >= SENDERS_MAX;
     for (const origin of this.#latest.keys()) {
       if (this.#latest.size <= SENDERS_MAX) break;
       const row = this.context.members.get(origin);

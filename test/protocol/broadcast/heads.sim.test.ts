@@ -8,6 +8,7 @@ import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
 
+const idOf = (n: number) => `018f0000-0000-7000-8000-${String(n).padStart(12, '0')}`;
 const gaps = (sim: Simulation, at: number) => sim.losses.filter((one) => one.at === at).map((one) => one.member);
 const got = (sim: Simulation, at: number) => sim.deliveries.filter((one) => one.to === at).map((one) => one.data);
 
@@ -68,7 +69,6 @@ for (const when of ['before', 'after']) {
     sim.run(60_000);
     const sent = () => upTo(4).reduce((sum, at) => sum + (sim.stats(at).ihavesSent ?? 0), 0);
     const before = sent();
-    const idOf = (n: number) => `018f0000-0000-7000-8000-${String(n).padStart(12, '0')}`;
     const messages = upTo(1100).map((n) => ({ origin: idOf(n), messageId, hops: 255 }));
     sim.inject(0, { type: 'ihave', from: sim.id(1), messages });
     for (let ms = 0; ms < 15_000 && sent() === before; ms += 2) sim.run(2);
@@ -289,6 +289,31 @@ test('a relayed late head of a leaf causes a gap', 5, (seed) => {
   sim.broadcast(sender, 'next');
   sim.run(10_000);
   expect([got(sim, reader), gaps(sim, reader)]).toEqual([['next'], [sender]]);
+});
+
+test('a head that the limit dropped causes no gap', 5, (seed) => {
+  const sim = joined(seed, 2);
+  for (const at of [0, 1]) sim.gateway(at);
+  const [sender, reader] = [sim.addLeaf({ gateways: [0] }), sim.addLeaf({ gateways: [1] })];
+  sim.run(6000);
+  sim.broadcast(sender, 'first');
+  sim.run(70_000);
+  const next = sim.addMember();
+  sim.gateway(next);
+  sim.join(next, 1);
+  sim.run(7000);
+  sim.join(reader, next);
+  sim.handOver(1);
+  sim.run(3000);
+  const messageId = sim.at(0).core.self.incarnation;
+  const messages = upTo(1100).map((n) => ({ origin: idOf(n), messageId, hops: 255 }));
+  sim.inject(next, { type: 'ihave', from: sim.id(1), messages });
+  sim.suspend(0, 5000);
+  expect(sim.runUntil(() => sim.state(next, 0) === 'suspect', 5000)).toBe(true);
+  sim.run(15_000);
+  sim.broadcast(sender, 'second');
+  sim.run(10_000);
+  expect([got(sim, reader), gaps(sim, reader)]).toEqual([['first', 'second'], []]);
 });
 
 test('a recent head waits for a neighbor that has the broadcast', 5, (seed) => {
