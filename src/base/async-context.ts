@@ -20,45 +20,44 @@ interface Platform {
 /** Calls `run` in the async context in which this library was loaded. */
 export type Isolate = <T, A = void>(run: (argument: A) => T, argument?: A) => T;
 
-let provided: ResourceClass | undefined;
-
-function findAsyncResource(): ResourceClass | undefined {
+function findResourceClass(provided?: ResourceClass): ResourceClass | undefined {
   const platform = globalThis as Platform;
   // Cloudflare Workers refuse a context outside of the request that created it.
-  const isWorker = platform.navigator?.userAgent === 'Cloudflare-Workers';
-  return isWorker ? undefined : (provided ?? platform.process?.getBuiltinModule?.('async_hooks')?.AsyncResource);
-}
-
-function createIsolate(): Isolate {
-  const AsyncResource = findAsyncResource();
-  if (!AsyncResource) return (run, argument) => run(argument as never);
-  class Root extends AsyncResource {
-    /** Otherwise `jest --detectOpenHandles` reports it. */
+  if (platform.navigator?.userAgent === 'Cloudflare-Workers') return undefined;
+  const AsyncResource = provided ?? platform.process?.getBuiltinModule?.('async_hooks')?.AsyncResource;
+  if (!AsyncResource) return undefined;
+  return class extends AsyncResource {
+    /** Otherwise `jest --detectOpenHandles` reports each one that has not been garbage collected. */
     hasRef(): boolean {
       return false;
     }
-  }
-  const root = new Root('isogossip');
+  };
+}
+
+let Scope: ResourceClass | undefined = /* @__PURE__ */ findResourceClass();
+
+function createIsolate(AsyncResource: ResourceClass | undefined): Isolate {
+  if (!AsyncResource) return (run, argument) => run(argument as never);
+  const root = new AsyncResource('isogossip');
   // A new resource for each call, so that a handler's `enterWith()` does not change the root.
   const createChild = () => new AsyncResource('isogossip');
   return (run, argument) => root.runInAsyncScope(createChild).runInAsyncScope(run, undefined, argument);
 }
 
-export let isolate: Isolate = /* @__PURE__ */ createIsolate();
+export let isolate: Isolate = /* @__PURE__ */ createIsolate(Scope);
 
 /** For Node before 20.16 and 22.3, which lacks `process.getBuiltinModule`. Call it while the library loads. */
 export function provideAsyncResource(AsyncResource: ResourceClass): void {
-  if (findAsyncResource()) return;
-  provided = AsyncResource;
-  isolate = createIsolate();
+  if (Scope) return;
+  Scope = findResourceClass(AsyncResource);
+  isolate = createIsolate(Scope);
 }
 
 const errorContexts = /* @__PURE__ */ new WeakMap<object, Resource>();
 
 /** Remembers the current async context as that of an error, so that its log line gets the handler's trace id. */
 export function rememberContext(error: unknown): void {
-  const AsyncResource = findAsyncResource();
-  if (AsyncResource) errorContexts.set(Object(error), new AsyncResource('isogossip'));
+  if (Scope) errorContexts.set(Object(error), new Scope('isogossip'));
 }
 
 /** Calls `run` in the remembered context of an error, or else in the current one. */

@@ -1,6 +1,7 @@
 /** Handlers do not inherit the AsyncLocalStorage values of an earlier call, through timers or sockets. */
-import { AsyncLocalStorage } from 'node:async_hooks';
+import { AsyncLocalStorage, createHook } from 'node:async_hooks';
 import { expect, onTestFinished, test } from 'vitest';
+import { isolate, rememberContext } from '../../src/base/async-context.js';
 import { ModuleHost } from '../../src/cluster/module-host.js';
 import { createCluster, defineMessage, defineRequest } from '../../src/index.js';
 import { createStore } from '../../src/modules/store/store.js';
@@ -52,4 +53,13 @@ test("a module's timers run outside the context that opened it", async () => {
   const { clock } = new ModuleHost(await start(), { kind: 'demo' });
   const seen = user.run('ada', () => new Promise((resolve) => clock.schedule(0, () => resolve(user.getStore()))));
   expect(await seen).toBeUndefined();
+});
+
+test('no async resource looks like an open handle to Jest', () => {
+  const resources: { hasRef?(): boolean }[] = [];
+  const hook = createHook({ init: (_id, _type, _trigger, resource) => void resources.push(resource) }).enable();
+  isolate(() => {});
+  rememberContext(new Error('failed'));
+  hook.disable();
+  expect(resources.map((resource) => resource.hasRef?.())).toEqual([false, false]);
 });
