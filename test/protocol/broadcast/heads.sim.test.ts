@@ -316,6 +316,42 @@ test('a head that the limit dropped causes no gap', 5, (seed) => {
   expect([got(sim, reader), gaps(sim, reader)]).toEqual([['first', 'second'], []]);
 });
 
+/** A server that was suspect announces a head to a gateway, which meets its sender only 10 s later. */
+function meetSenderLate(seed: number, otherHeads: number) {
+  const sim = joined(seed, 2);
+  sim.gateway(1);
+  const reader = sim.addLeaf({ gateways: [1] });
+  const sender = sim.addMember();
+  sim.run(6000);
+  const messageId = sim.at(sender).core.self.incarnation;
+  const next = sim.addMember();
+  sim.gateway(next);
+  sim.join(next, 1);
+  sim.run(7000);
+  sim.join(reader, next);
+  sim.handOver(1);
+  sim.run(3000);
+  const messages = upTo(otherHeads).map((n) => ({ origin: idOf(n), messageId, hops: 255 }));
+  sim.inject(next, { type: 'ihave', from: sim.id(1), messages });
+  sim.suspend(0, 5000);
+  expect(sim.runUntil(() => sim.state(next, 0) === 'suspect', 5000)).toBe(true);
+  sim.run(15_000);
+  expect(gaps(sim, reader)).toEqual([]);
+  sim.inject(next, { type: 'ihave', from: sim.id(0), messages: [{ origin: sim.id(sender), messageId, hops: 255 }] });
+  sim.run(10_000);
+  sim.join(sender, next);
+  sim.run(10_000);
+  return gaps(sim, reader);
+}
+
+test('a late head of an unknown server causes a gap', 5, (seed) => {
+  expect(meetSenderLate(seed, 1)).toEqual([undefined]);
+});
+
+test('the limit on heads hides no gap of a server', 5, (seed) => {
+  expect(meetSenderLate(seed, 1100)).toEqual([undefined]);
+});
+
 test('a recent head waits for a neighbor that has the broadcast', 5, (seed) => {
   const sim = joined(seed, 2);
   sim.run(6000);
