@@ -317,7 +317,7 @@ test('a head that the limit dropped causes no gap', 5, (seed) => {
 });
 
 /** A server that was suspect announces a head to a gateway, which meets its sender only 10 s later. */
-function meetSenderLate(seed: number, otherHeads: number) {
+function meetSenderLate(seed: number, otherHeads: number, restarts = false) {
   const sim = joined(seed, 2);
   sim.gateway(1);
   const reader = sim.addLeaf({ gateways: [1] });
@@ -339,9 +339,10 @@ function meetSenderLate(seed: number, otherHeads: number) {
   expect(gaps(sim, reader)).toEqual([]);
   sim.inject(next, { type: 'ihave', from: sim.id(0), messages: [{ origin: sim.id(sender), messageId, hops: 255 }] });
   sim.run(10_000);
+  if (restarts) sim.restart(sender);
   sim.join(sender, next);
   sim.run(10_000);
-  return gaps(sim, reader);
+  return gaps(sim, reader).map((member) => (member === sender ? 'sender' : member));
 }
 
 test('a late head of an unknown server causes a gap', 5, (seed) => {
@@ -349,7 +350,35 @@ test('a late head of an unknown server causes a gap', 5, (seed) => {
 });
 
 test('the limit on heads hides no gap of a server', 5, (seed) => {
-  expect(meetSenderLate(seed, 1100)).toEqual([undefined]);
+  expect(meetSenderLate(seed, 1100)).toEqual(['sender']);
+});
+
+test('an unknown sender that restarts was not cut off', 5, (seed) => {
+  expect(meetSenderLate(seed, 1100, true)).toEqual([]);
+});
+
+test('dropped heads of departed senders cause no gap', 3, (seed) => {
+  const sim = joined(seed, 2);
+  sim.gateway(1);
+  const reader = sim.addLeaf({ gateways: [1] });
+  sim.run(6000);
+  const next = sim.addMember();
+  sim.gateway(next);
+  sim.join(next, 1);
+  const messageId = sim.at(0).core.self.incarnation;
+  const messages = upTo(1100).map((n) => ({ origin: idOf(n), messageId, hops: 255 }));
+  sim.run(1000);
+  sim.inject(next, { type: 'ihave', from: sim.id(0), messages });
+  sim.run(6000);
+  sim.join(reader, next);
+  sim.handOver(1);
+  sim.run(3000);
+  sim.suspend(0, 5000);
+  expect(sim.runUntil(() => sim.state(next, 0) === 'suspect', 5000)).toBe(true);
+  sim.run(15_000);
+  sim.inject(next, { type: 'ihave', from: sim.id(0), messages });
+  sim.run(10_000);
+  expect(gaps(sim, reader)).toEqual([]);
 });
 
 test('a recent head waits for a neighbor that has the broadcast', 5, (seed) => {
