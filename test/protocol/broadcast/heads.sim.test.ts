@@ -342,6 +342,10 @@ function meetSenderLate(seed: number, otherHeads: number, restarts = false) {
   if (restarts) sim.restart(sender);
   sim.join(sender, next);
   sim.run(10_000);
+  // A later change of its state repeats no gap.
+  sim.suspend(sender, 5000);
+  expect(sim.runUntil(() => sim.state(next, sender) === 'suspect', 5000)).toBe(true);
+  sim.run(15_000);
   return gaps(sim, reader).map((member) => (member === sender ? 'sender' : member));
 }
 
