@@ -20,7 +20,7 @@ export const RULES = {
   'lost-silently':
     'Every accepted message is delivered or its loss is reported, as long as a process remains that can know.',
   'out-of-order': 'The direct messages of one sender arrive in order, and so do its broadcasts.',
-  'false-gap': 'A member reports a gap only if it lacks a broadcast, or a silent server may have ended.',
+  'false-gap': 'A member reports a gap only if it lacks a broadcast, or a silent server has ended.',
   'message-from-nobody': 'Every message that is delivered was sent, by whom it says.',
   'not-delivered': 'A broadcast sent when all is well and all know each other reaches everybody.',
   'no-convergence': 'When the faults are over, all views become equal within the bound of the preset.',

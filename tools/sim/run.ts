@@ -158,16 +158,6 @@ class Runner {
     this.#ledger.ended(member, () => isSilent || this.#hadSilence(nowMs));
   }
 
-  /** Another server has missed this one's refutation. With new metadata, its record then equals that of a restart. */
-  #hasUnheardIncarnation(member: number): boolean {
-    const world = this.#world;
-    const { sim } = world;
-    if (world.go(member) || world.isLeaf(member)) return false;
-    const { id, incarnation } = sim.at(member).core.self;
-    const servers = sim.running().filter((other) => !world.isLeaf(other));
-    return servers.some((other) => (sim.at(other).look(id)?.incarnation ?? incarnation) < incarnation);
-  }
-
   /** Whether a fault may have made a probe fail, since shortly before this time. */
   #hadSilence(sinceMs: number): boolean {
     const [fromMs, nowMs] = [sinceMs - this.#bounds.illMs - this.#startMs, this.#world.sim.nowMs - this.#startMs];
@@ -248,7 +238,6 @@ class Runner {
       if (step.do === 'restart') this.#ended(step.member, false);
       // Removing a silent server counts as its end.
       if (step.do === 'forget') this.#ended(step.about, false);
-      if (step.do === 'metadata' && this.#hasUnheardIncarnation(step.member)) this.#ended(step.member, false);
       this.#world.perform(step);
     });
   }

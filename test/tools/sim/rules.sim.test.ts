@@ -391,7 +391,7 @@ describe('plans that once broke a rule', () => {
     expect(runPlan(plan).violations).toEqual([]);
   });
 
-  test('soak 754943796: a missed refutation looks like a restart', () => {
+  test('soak 754943796: new metadata follows a missed refutation', () => {
     const plan: Plan = {
       ...planOf('steady', { members: 6, seed: 754943796, preset: 'local' }),
       durationMs: 90_822,
@@ -463,22 +463,6 @@ describe('the ledger of messages', () => {
     expect(rulesOf(steps)).toEqual([]);
     vi.spyOn(Order.prototype, 'heads').mockImplementation(function* () {});
     expect(rulesOf(steps)).toEqual(['lost-silently']);
-  });
-
-  test('new metadata alone excuses no gap', () => {
-    const steps: Step[] = [
-      { do: 'partition', members: [2], atMs: 1000, forMs: 40_000 },
-      { do: 'metadata', member: 2, bytes: 20, atMs: 30_000 },
-    ];
-    expect(rulesOf(steps)).toEqual([]);
-    // Each member takes one new version for a restart.
-    const fooled = new Set<Doubts>();
-    vi.spyOn(Doubts.prototype, 'claimed').mockImplementation(function (this: Doubts, row, { version = 0n }) {
-      if (version <= row.version || fooled.has(this)) return;
-      fooled.add(this);
-      Reflect.get(this, 'context').reportEnded(row);
-    });
-    expect(rulesOf(steps)).toEqual(['false-gap']);
   });
 
   test('finds a direct message whose loss is not reported', () => {
