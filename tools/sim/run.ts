@@ -167,10 +167,13 @@ class Runner {
 
   #facts(): Facts {
     const { sim, health } = this.#world;
-    // A Go peer joins only once. If it restarts while its seeds are down, nobody knows that it is back.
+    // If a server restarts while all its seeds are down, nobody knows that it is back.
     const isUnjoined = (member: number) => {
       const go = this.#world.go(member);
-      return go !== undefined && sim.running().every((other) => go.stateOf(other) === 'unknown');
+      if (go) return sim.running().every((other) => go.stateOf(other) === 'unknown');
+      if (this.#world.isLeaf(member) || sim.at(member).core.sizes().members > 1) return false;
+      const seeds = this.#world.seedsOf(member);
+      return seeds.length > 0 && !seeds.some((seed) => health.isUp(seed));
     };
     return {
       nowMs: () => sim.nowMs,

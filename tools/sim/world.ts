@@ -364,19 +364,23 @@ export class World {
   #start(member: number): void {
     // With a wrong clock its join would be refused.
     this.#setRight(member);
-    const { sim, health, options, plan } = this;
+    const { sim, health, options } = this;
     const go = this.go(member);
     if (go) go.restart();
     else sim.restart(member);
     health.started(member);
     options.onStarted?.(member);
     if (this.isLeaf(member)) return;
-    const seeds = this.fullMembers().filter((other) => other !== member);
-    const from = member % plan.members;
-    // Several seeds, as in a real application, because one may be down.
-    const through = [...seeds.slice(from), ...seeds.slice(0, from)].slice(0, 3);
+    const through = this.seedsOf(member);
     if (go) go.join(through.map((other) => sim.address(other)));
     else if (through.length > 0) sim.join(member, ...through);
+  }
+
+  /** The seeds of a restarted server. Several, as in a real application, because one may be down. */
+  seedsOf(member: number): number[] {
+    const others = this.fullMembers().filter((other) => other !== member);
+    const from = member % this.plan.members;
+    return [...others.slice(from), ...others.slice(0, from)].slice(0, 3);
   }
 
   #closeGateway(member: number): () => void {

@@ -402,6 +402,18 @@ describe('plans that once broke a rule', () => {
     };
     expect(runPlan(plan).violations).toEqual([]);
   });
+
+  test('soak 754945369: a member returns after all its seeds left', () => {
+    const plan: Plan = {
+      ...planOf('steady', { members: 6, seed: 754945369, preset: 'lan' }),
+      durationMs: 107_149,
+      steps: [
+        ...[3, 4, 5].map((member): Step => ({ atMs: 20_175, do: 'leave', member })),
+        { atMs: 107_149, forMs: 311, do: 'leave', member: 2 },
+      ],
+    };
+    expect(runPlan(plan).violations).toEqual([]);
+  });
 });
 
 describe('a broken protocol is found', () => {
