@@ -171,7 +171,7 @@ class Runner {
     const isUnjoined = (member: number) => {
       const go = this.#world.go(member);
       if (go) return sim.running().every((other) => go.stateOf(other) === 'unknown');
-      if (this.#world.isLeaf(member) || sim.at(member).core.sizes().members > 1) return false;
+      if (this.#world.isLeaf(member) || sim.at(member).core.sizes().members !== 1) return false;
       const seeds = this.#world.seedsOf(member);
       return seeds.length > 0 && !seeds.some((seed) => health.isUp(seed));
     };
