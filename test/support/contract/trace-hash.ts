@@ -1,2 +1,2 @@
 /** See `trace.ts`; written by `npx vitest run test/protocol/trace.sim.test.ts -u`. */
-export const TRACE_HASH = '66b72c4380e279ac';
+export const TRACE_HASH = '1eb0d481cdc9f7cf';
