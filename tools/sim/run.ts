@@ -167,17 +167,17 @@ class Runner {
 
   #facts(): Facts {
     const { sim, health } = this.#world;
-    // If a server restarts while all its seeds are down, nobody knows that it is back.
-    const isUnjoined = (member: number) => {
+    // If a server restarts while all its seeds are down or cut off, nobody knows that it is back.
+    const isUnjoined = (member: number, forMs: number) => {
       const go = this.#world.go(member);
       if (go) return sim.running().every((other) => go.stateOf(other) === 'unknown');
       if (this.#world.isLeaf(member) || sim.at(member).core.sizes().members !== 1) return false;
       const seeds = this.#world.seedsOf(member);
-      return seeds.length > 0 && !seeds.some((seed) => health.isUp(seed));
+      return seeds.length > 0 && !seeds.some((seed) => health.isWell(seed, forMs));
     };
     return {
       nowMs: () => sim.nowMs,
-      isWell: (member, forMs) => health.isWell(member, forMs) && !isUnjoined(member),
+      isWell: (member, forMs) => health.isWell(member, forMs) && !isUnjoined(member, forMs),
       tableFrom: (member) => {
         if (!this.#world.isLeaf(member)) return undefined;
         // The leaf may still believe that it is attached to an earlier process of its gateway.

@@ -414,6 +414,18 @@ describe('plans that once broke a rule', () => {
     };
     expect(runPlan(plan).violations).toEqual([]);
   });
+
+  test('soak 156452777: a member returns while its seeds are cut off', () => {
+    const plan: Plan = {
+      ...planOf('steady', { members: 9, seed: 156452777, preset: 'lan' }),
+      durationMs: 38_218,
+      steps: [
+        { atMs: 26_627, forMs: 80_000, do: 'partition', members: [1, 6, 7, 8] },
+        { atMs: 38_218, forMs: 521, do: 'leave', member: 5 },
+      ],
+    };
+    expect(runPlan(plan).violations).toEqual([]);
+  });
 });
 
 describe('a broken protocol is found', () => {
