@@ -3,6 +3,8 @@
  * the ground truth against which the members' views are checked.
  */
 
+import { V1_FROM } from './plan.js';
+
 /** Whether traffic can pass between two members. Flapping links and similar faults go through {@link Health.ail}. */
 type Passes = (from: number, to: number) => boolean;
 
@@ -56,6 +58,7 @@ export class Health {
   /** Marks members as faulty. @returns a function that ends the fault. */
   ail(members: readonly number[]): () => void {
     for (const member of members) this.#of(member).troubles++;
+    if (this.#divided) this.connectionsChanged(true);
     return () => {
       const nowMs = this.now();
       for (const member of members) {
@@ -91,8 +94,13 @@ export class Health {
       .map(([member]) => member);
     const up = this.up();
     const reachedFrom = new Map<unknown, number>();
-    const reaches = (member: number) =>
-      sound.filter((other) => other !== member && this.passes(member, other) && this.passes(other, member)).length;
+    const isNative = (member: number) => member < V1_FROM && !this.gatewaysOf(member);
+    const hasSeveralNatives = up.filter(isNative).length > 1;
+    const reaches = (member: number) => {
+      const all = sound.filter((other) => other !== member && this.passes(member, other) && this.passes(other, member));
+      // Go peers and leaves pass no probes on, so they do not connect native servers.
+      return isNative(member) && hasSeveralNatives && !all.some(isNative) ? 0 : all.length;
+    };
     for (const member of up) {
       // A faulty member does not count itself, so it cannot share its side's cached count.
       const side = this.#of(member).troubles > 0 ? member : sideOf(member);

@@ -209,7 +209,7 @@ export class Checker {
   }
 
   /** Checks a delivered broadcast. @param n - the sequence number in its data. */
-  delivered(to: number, from: number, n: unknown): void {
+  delivered(to: number, from: number, n: unknown, atMs = this.facts.nowMs()): void {
     this.#look('message-from-nobody');
     const message = typeof n === 'number' ? this.messages.get(n) : undefined;
     if (!message || message.from !== from) {
@@ -222,7 +222,7 @@ export class Checker {
     if (before !== undefined && before >= this.facts.upSinceMs(to)) {
       this.#break('delivered-twice', `${to} got ${n} of ${from} at ${Math.round(before)} ms and again`, [to, from]);
     }
-    message.got.set(to, this.facts.nowMs());
+    message.got.set(to, atMs);
   }
 
   /** Checks at a broadcast's deadline that these members have received it. */

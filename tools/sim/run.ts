@@ -51,8 +51,8 @@ const ROWS_EACH_LOOK = 50;
 const MEMBERS_EACH_LOOK = 5;
 /** How long a restarted member may take to deliver its first broadcasts. Source: guess, many round trips. */
 const REJOIN_MS = 2000;
-/** How long a plan's floods may take to drain before the final checks start. Source: guess. */
-const CLEAR_MS = 120_000;
+/** How long floods may take to drain before the final checks. Source: guess; a queue keeps the speed it was filled at. */
+const CLEAR_MS = 1_200_000;
 /** The time limit for the cluster to form, with leaves and v1 peers. Source: guess, above what 2,000 need. */
 const WHOLE_MS = 120_000;
 /** The deadline for a broadcast to reach all members. Source: guess, far above any that was seen. */
@@ -332,7 +332,7 @@ class Runner {
     const n = typeof data === 'object' && data !== null && 'n' in data ? data.n : undefined;
     if (typeof n === 'number') this.#ledger.delivered(n, to);
     if (delivery.direct) return;
-    this.#checker.delivered(to, from, n);
+    this.#checker.delivered(to, from, n, delivery.atMs);
     this.#meter.delivered(to, n, delivery);
   }
 
@@ -351,9 +351,11 @@ class Runner {
 
 /** When the last fault is over. */
 function endMs({ durationMs, steps }: Plan): number {
-  const ends = steps.map(
-    (step) => step.atMs + Math.max(step.forMs ?? 0, 'times' in step ? step.times * step.everyMs : 0),
-  );
+  const ends = steps.map((step) => {
+    // A proxy still discards what is sent in its last instant.
+    const forMs = (step.forMs ?? 0) + (step.do === 'proxy' ? 1 : 0);
+    return step.atMs + Math.max(forMs, 'times' in step ? step.times * step.everyMs : 0);
+  });
   return ends.reduce((last, ms) => Math.max(last, ms), durationMs);
 }
 

@@ -350,8 +350,11 @@ export class World {
     this.#leaving.set(member, false);
     leave(this.sim, member, (hasWarned) => {
       this.options.onLeft?.(member, life, hasWarned);
-      if (this.#leaving.get(member)) this.#start(member);
-      this.#leaving.delete(member);
+      // A new process cannot start in the same microsecond, in which its predecessor may have taken two incarnations.
+      this.sim.transport.at(1, () => {
+        if (this.#leaving.get(member)) this.#start(member);
+        this.#leaving.delete(member);
+      });
     });
   }
 

@@ -415,16 +415,16 @@ describe('plans that once broke a rule', () => {
     expect(runPlan(plan).violations).toEqual([]);
   });
 
-  test('soak 156452777: a member returns while its seeds are cut off', () => {
-    const plan: Plan = {
-      ...planOf('steady', { members: 9, seed: 156452777, preset: 'lan' }),
-      durationMs: 38_218,
-      steps: [
-        { atMs: 26_627, forMs: 80_000, do: 'partition', members: [1, 6, 7, 8] },
-        { atMs: 38_218, forMs: 521, do: 'leave', member: 5 },
-      ],
-    };
-    expect(runPlan(plan).violations).toEqual([]);
+  test.each([
+    [156452777, 'a member returns while its seeds are cut off'],
+    [156452935, 'only Go peers connect two servers'],
+    [754945545, 'a paused member leaves, and restarts at once'],
+    [754945837, 'the only helper of a cut link pauses'],
+    [754946630, 'an uplink takes minutes to drain'],
+    [754948018, 'a Go peer restarts right after a delivery'],
+    [156453396, 'a proxy is the last fault to end'],
+  ])('soak %i: %s', (seed) => {
+    expect(runPlan(randomPlan(seed)).violations).toEqual([]);
   });
 });
 
