@@ -48,6 +48,8 @@ export interface Opinion {
 
 /** The source of a leaf's table while the leaf is connecting or waiting for the table. */
 export const NOWHERE = 'nowhere';
+/** How long after its welcome a gateway's table may arrive. Source: guess, five retransmissions. */
+const TABLE_MS = 10_000;
 
 /** The state that the invariants read, from a run or from a test's fake. */
 export interface Facts {
@@ -107,6 +109,8 @@ export class Checker {
   /** The last observed views, by observer and then by subject. */
   readonly #held = new Map<number, Map<number, Opinion>>();
   readonly #tableFrom = new Map<number, string>();
+  /** When a leaf last moved without a break. It keeps the former table until the next one arrives. */
+  readonly #handoverMs = new Map<number, number>();
   readonly #own = new Map<number, bigint>();
   /** The incarnation at which each member was declared dead. Only the first observer counts as the declarer. */
   readonly #declared = new Map<number, bigint>();
@@ -145,9 +149,11 @@ export class Checker {
     const from = this.facts.tableFrom(at);
     if (from !== undefined && this.#tableFrom.get(at) !== from) {
       held.clear();
+      if ((this.#tableFrom.get(at) ?? NOWHERE) !== NOWHERE && from !== NOWHERE)
+        this.#handoverMs.set(at, this.facts.nowMs());
       this.#tableFrom.set(at, from);
     }
-    if (from === NOWHERE) return;
+    if (from === NOWHERE || this.facts.nowMs() < (this.#handoverMs.get(at) ?? -Infinity) + TABLE_MS) return;
     const opinion = forgotten ? undefined : this.facts.opinion(at, about);
     if (!opinion) {
       held.delete(about);

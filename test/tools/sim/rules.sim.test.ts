@@ -131,6 +131,23 @@ describe('each rule catches what breaks it', () => {
     expect(broken()).toHaveLength(3);
   });
 
+  test('merge-law: a leaf is checked again soon after a handover', () => {
+    const see = (incarnation: bigint) => {
+      world.holds(0, 1, 'alive', incarnation);
+      checker.heldBy(0, 1);
+    };
+    for (const gateway of ['one', 'another']) {
+      world.tableFrom = gateway;
+      see(9n);
+    }
+    see(8n);
+    expect(broken()).toEqual([]);
+    world.nowMs += 10_000;
+    see(8n);
+    see(7n);
+    expect(broken()).toEqual(['merge-law']);
+  });
+
   test("incarnation-back: a member's own", () => {
     for (const incarnation of [5n, 6n, 6n]) {
       world.holds(1, 1, 'alive', incarnation);
@@ -423,6 +440,7 @@ describe('plans that once broke a rule', () => {
     [754946630, 'an uplink takes minutes to drain'],
     [754948018, 'a Go peer restarts right after a delivery'],
     [156453396, 'a proxy is the last fault to end'],
+    [234934183, "a leaf's new table arrives late"],
   ])('soak %i: %s', (seed) => {
     expect(runPlan(randomPlan(seed)).violations).toEqual([]);
   });
