@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames f2b4ea7e300f96f2, told f550703e, counters ea064d2f"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 77e78568ead23021, told 62482707, counters bfe73939"`);
 });
 
 test('Go peers among members', () => {

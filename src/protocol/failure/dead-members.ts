@@ -70,12 +70,7 @@ export class DeadMembers {
       });
       return;
     }
-    // A datagram also reaches a restarted process that knows no members, which responds by joining us. The ping omits
-    // the member's death: a member that can receive but not send would refute it in vain, over and over. We report the
-    // death once the member responds.
-    const seq = pings.expectAck(row.id, timing.probeIntervalMs, (alive) => {
-      if (alive) pings.verify(row, undefined, ['datagram', 'reliable']);
-    });
-    this.context.send(row, { type: 'ping', seq, from: self.id, news: [] }, false);
+    // A datagram also reaches a restarted process that knows no members, which responds by joining us.
+    pings.pingDead(row, false, timing.probeIntervalMs);
   }
 }

@@ -126,6 +126,20 @@ export class Pings {
     for (const path of paths) this.send(row, seq, path === 'reliable');
   }
 
+  /**
+   * Pings a dead native member, and reports its death to it only once it responds. If the path works in one direction,
+   * it would refute in vain, over and over, and blame its own link.
+   */
+  pingDead(row: MemberRow, reliable: boolean, timeoutMs: number, done: () => void = () => {}): void {
+    const { context } = this;
+    const seq = this.expectAck(row.id, timeoutMs, (alive) => {
+      done();
+      if (alive) this.verify(row, undefined, ['datagram', 'reliable']);
+    });
+    context.send(row, { type: 'ping', seq, from: context.self.id, news: [] }, reliable);
+    if (reliable) context.connections.pinged(row, seq);
+  }
+
   send(row: MemberRow, seq: number, reliable: boolean, type: 'ping' | 'ack' = 'ping'): void {
     const { connections, updates, self } = this.context;
     this.context.send(row, { type, seq, from: self.id, news: updates.take(row) }, reliable);
