@@ -93,7 +93,7 @@ export class Health {
       .filter(([, { up, troubles }]) => up && troubles === 0)
       .map(([member]) => member);
     const up = this.up();
-    const reachedFrom = new Map<unknown, number>();
+    const [reachedByNatives, reachedByOthers] = [new Map<unknown, number>(), new Map<unknown, number>()];
     const isNative = (member: number) => member < V1_FROM && !this.gatewaysOf(member);
     const hasSeveralNatives = up.filter(isNative).length > 1;
     const reaches = (member: number) => {
@@ -104,8 +104,9 @@ export class Health {
     for (const member of up) {
       // A faulty member does not count itself, so it cannot share its side's cached count.
       const side = this.#of(member).troubles > 0 ? member : sideOf(member);
-      const reached = divided ? (reachedFrom.get(side) ?? reaches(member)) : up.length;
-      reachedFrom.set(side, reached);
+      const cache = isNative(member) ? reachedByNatives : reachedByOthers;
+      const reached = divided ? (cache.get(side) ?? reaches(member)) : up.length;
+      cache.set(side, reached);
       const condition = this.#of(member);
       const cutOff = reached * 2 <= up.length - 1;
       if (condition.cutOff && !cutOff) condition.wellSinceMs = nowMs;

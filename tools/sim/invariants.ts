@@ -153,7 +153,7 @@ export class Checker {
         this.#handoverMs.set(at, this.facts.nowMs());
       this.#tableFrom.set(at, from);
     }
-    if (from === NOWHERE || this.facts.nowMs() < (this.#handoverMs.get(at) ?? -Infinity) + TABLE_MS) return;
+    if (from === NOWHERE) return;
     const opinion = forgotten ? undefined : this.facts.opinion(at, about);
     if (!opinion) {
       held.delete(about);
@@ -177,7 +177,8 @@ export class Checker {
         ]);
       }
     }
-    held.set(about, { incarnation, state });
+    if (this.facts.nowMs() >= (this.#handoverMs.get(at) ?? -Infinity) + TABLE_MS)
+      held.set(about, { incarnation, state });
   }
 
   /** Records a process start, which resets its views and its crash. */

@@ -350,7 +350,7 @@ export class World {
     this.#leaving.set(member, false);
     leave(this.sim, member, (hasWarned) => {
       this.options.onLeft?.(member, life, hasWarned);
-      // A new process cannot start in the same microsecond, in which its predecessor may have taken two incarnations.
+      // A restart takes time. Without that, the new incarnation could be below its predecessor's last.
       this.sim.transport.at(1, () => {
         if (this.#leaving.get(member)) this.#start(member);
         this.#leaving.delete(member);

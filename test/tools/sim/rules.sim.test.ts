@@ -255,6 +255,18 @@ describe('a healthy member', () => {
     expect([health.isWell(0, 50), health.isWell(0, 51), health.isWell(1, 150)]).toEqual([true, false, true]);
   });
 
+  test('needs a native neighbor only if it is native', () => {
+    const members = [0, 1, V1_FROM, V1_FROM + 1, V1_FROM + 2];
+    const sideOf = (member: number) => member === 1;
+    const health = new Health(
+      () => 0,
+      (from, to) => sideOf(from) === sideOf(to),
+    );
+    for (const member of members) health.started(member);
+    health.connectionsChanged(true, sideOf);
+    expect(members.map((member) => health.isWell(member))).toEqual([false, false, true, true, true]);
+  });
+
   test('has run without a fault for the given time', () => {
     const { clock, health } = five(new Set());
     const end = health.ail([1]);
