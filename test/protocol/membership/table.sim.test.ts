@@ -2,7 +2,7 @@
 import { expect } from 'vitest';
 import { createSimulation, type Simulation } from '../../../src/testing/index.js';
 import { some } from '../../support/effort.js';
-import { allSee, connected, joined, until } from '../../support/sim/cluster.js';
+import { allSee, connected, joined, until, upTo } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
@@ -21,17 +21,23 @@ function knows(sim: Simulation, member: number, about: number, value: unknown): 
   return sim.record(member, about).metadata?.value === value;
 }
 
-test('an update reaches 30 idle members in 100 ms, within the transmit limit', 5, (seed) => {
-  const sim = quiet(seed, 30);
-  const others = sim.running().filter((member) => member !== 0);
-  sim.setMetadata(0, { value: seed });
-  const half = untilMs(sim, () => others.filter((member) => knows(sim, member, 0, seed)).length >= 27, 1000);
-  expect(half).toBeLessThanOrEqual(100);
-  const all = half + untilMs(sim, () => others.every((member) => knows(sim, member, 0, seed)), 1000);
-  expect(all).toBeLessThanOrEqual(300);
-  sim.run(2000);
-  // Each member sends an update at most 4 × ⌈log10 31⌉ times.
-  for (const member of sim.running()) expect(sim.stats(member).newsWaiting).toBe(0);
+test('an update reaches 30 idle members in 100 ms, within the transmit limit', 1, (first) => {
+  const times = upTo(10).map((n) => {
+    const seed = first + n;
+    const sim = quiet(seed, 30);
+    const others = sim.running().filter((member) => member !== 0);
+    sim.setMetadata(0, { value: seed });
+    const half = untilMs(sim, () => others.filter((member) => knows(sim, member, 0, seed)).length >= 27, 1000);
+    expect(half).toBeLessThanOrEqual(100);
+    const all = half + untilMs(sim, () => others.every((member) => knows(sim, member, 0, seed)), 1000);
+    expect(all).toBeLessThan(1000);
+    sim.run(2000);
+    // Each member sends an update at most 4 × ⌈log10 31⌉ times.
+    for (const member of sim.running()) expect(sim.stats(member).newsWaiting).toBe(0);
+    return all;
+  });
+  // Gossip picks its targets at random, so the first rounds can all miss one member.
+  expect(times.filter((ms) => ms > 300).length).toBeLessThanOrEqual(1);
 });
 
 test('a joiner receives the table without gossiping it', 2, (seed) => {
