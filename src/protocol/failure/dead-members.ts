@@ -62,6 +62,7 @@ export class DeadMembers {
     const isNative = row.dialect === 'native';
     const hasNoReturnAddress = isNative && (isHttpAlone(row.address) || row.tcpOnly || self.tcpOnly);
     if (!isNative || hasNoReturnAddress || random.below(SELDOM) === 0) {
+      // This ping reports the death at once, which heals links whose acks come after the timeout.
       pings.verify(row, (alive, _refused, unsent) => {
         // A restarted process that receives the ping does not know us, and HTTP and TCP give it no return address. So
         // we join it.

@@ -28,6 +28,8 @@ interface Device {
   session: string | undefined;
   /** The user at its latest `reconnect()`, as the page sees it. */
   user: string | undefined;
+  /** Its latest user, whose calls a logged-out page still makes. They run only if that user returns. */
+  lastUser: string | undefined;
   /** No notice to its user may be missing from this time on. */
   sinceMs: number;
   readonly received: Set<number>;
@@ -87,7 +89,14 @@ export class Logins implements Workload {
   #listen(browser: Process, connection: Device['connection'], notices: Pick<Channels, 'on'>): Device {
     const { app } = this;
     const { name } = browser;
-    const device: Device = { session: USERS[0], user: USERS[0], sinceMs: Infinity, received: new Set(), connection };
+    const device: Device = {
+      session: USERS[0],
+      user: USERS[0],
+      lastUser: USERS[0],
+      sinceMs: Infinity,
+      received: new Set(),
+      connection,
+    };
     this.#devices.set(browser, device);
     notices.on(notice, ({ data: { to, id } }) => {
       if (to !== device.user) app.fail(`${name} got a notice for ${to} as ${device.user}`);
@@ -102,7 +111,7 @@ export class Logins implements Workload {
 
   #ask(browser: Process, device: Device, what: string, request: () => Promise<string | undefined>): void {
     browser.repeat(what, 200, async () => {
-      const { user } = device;
+      const user = device.lastUser;
       const seen = await request();
       if (seen !== user) this.app.fail(`a ${what} of ${user} on ${browser.name} ran as ${seen}`);
     });
@@ -123,6 +132,7 @@ export class Logins implements Workload {
     await browser.run(async () => {
       this.#check(browser, device, browser.nowMs - 1500);
       device.session = device.user = user;
+      device.lastUser = user ?? device.lastUser;
       // The new user's notices count from the end of the call. The same user's are never interrupted.
       if (user !== former) device.sinceMs = Infinity;
       const isAdmitted = await device.connection.reconnect().then(
