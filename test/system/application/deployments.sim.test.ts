@@ -33,6 +33,7 @@ test.each([
   ['tokens exceed those of a second quorum that crashed', 127247470],
   ['an operator recovers a quorum whose DNS omits unready pods', 345968337],
   ['a pod restarts once DNS no longer lists only itself', 345968559],
+  ['a pod does not restart just before DNS lists only itself', 234934684],
 ])('%s', async (_, seed) => void (await deploy(seed, randomEpisodes)), NO_TIMEOUT);
 
 test.each([

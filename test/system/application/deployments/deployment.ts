@@ -75,14 +75,16 @@ export class Deployment {
     return !this.isFixed && this.running.some(({ isReady }) => isReady) && this.cacheLagsMs.some(omitsAll);
   }
 
-  /** DNS lists only this crashed pod, and omits the quorum. Its restart would inherit all the listed addresses. */
+  /**
+   * DNS lists only this crashed pod, and omits the quorum, or will once it has caught up. Its restart would inherit all
+   * the listed addresses.
+   */
   hidesQuorum({ ip }: Pod): boolean {
-    const listsOnlyIt = (lagMs: number) =>
-      this.#listed(lagMs)
-        .map((pod) => pod.ip)
-        .join() === ip;
     const { seed, replicas } = this.setup;
-    return seed === 'ready' && replicas === 1 && this.#isQuorumUnlisted && this.cacheLagsMs.some(listsOnlyIt);
+    if (seed !== 'ready' || replicas !== 1 || !this.running.some(({ isReady }) => isReady)) return false;
+    const lagMs = Math.max(...this.cacheLagsMs);
+    const coming = this.#records.filter(({ atMs }) => atMs > this.app.nowMs - lagMs).map(({ pods }) => pods);
+    return [this.#listed(lagMs), ...coming].some((pods) => pods.map((pod) => pod.ip).join() === ip);
   }
 
   /** The pod that has a valid lease. */
