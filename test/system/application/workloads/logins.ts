@@ -22,14 +22,18 @@ const whoami = defineRequest<null, string | undefined>('whoami');
 /** Its handler comes and goes, so that a ring is often between two attempts when the user changes. */
 const whoamiLater = defineRequest<null, string | undefined>('whoami-later');
 export const USERS = ['ada', 'ben'];
+/** A call of a logged-out page is refused within this time. */
+const REFUSAL_MS = 250;
 
 interface Device {
   /** The user of its session, as the server sees it. */
   session: string | undefined;
   /** The user at its latest `reconnect()`, as the page sees it. */
   user: string | undefined;
-  /** Its latest user, whose calls a logged-out page still makes. They run only if that user returns. */
+  /** Its latest user, whose calls a logged-out page still makes. They run only if that user returns at once. */
   lastUser: string | undefined;
+  /** When a user last logged in after a logout. */
+  loginMs: number;
   /** No notice to its user may be missing from this time on. */
   sinceMs: number;
   readonly received: Set<number>;
@@ -93,6 +97,7 @@ export class Logins implements Workload {
       session: USERS[0],
       user: USERS[0],
       lastUser: USERS[0],
+      loginMs: 0,
       sinceMs: Infinity,
       received: new Set(),
       connection,
@@ -111,9 +116,11 @@ export class Logins implements Workload {
 
   #ask(browser: Process, device: Device, what: string, request: () => Promise<string | undefined>): void {
     browser.repeat(what, 200, async () => {
-      const user = device.lastUser;
+      const { lastUser: user } = device;
+      const refusedByMs = device.user ? Infinity : browser.nowMs + REFUSAL_MS;
       const seen = await request();
       if (seen !== user) this.app.fail(`a ${what} of ${user} on ${browser.name} ran as ${seen}`);
+      if (device.loginMs > refusedByMs) this.app.fail(`a ${what} on ${browser.name} outlived a logout`);
     });
   }
 
@@ -131,6 +138,7 @@ export class Logins implements Workload {
     }
     await browser.run(async () => {
       this.#check(browser, device, browser.nowMs - 1500);
+      if (user && !device.user) device.loginMs = browser.nowMs;
       device.session = device.user = user;
       device.lastUser = user ?? device.lastUser;
       // The new user's notices count from the end of the call. The same user's are never interrupted.
