@@ -148,6 +148,18 @@ describe('each rule catches what breaks it', () => {
     expect(broken()).toEqual(['merge-law']);
   });
 
+  test('merge-law: a handover does not excuse an invented incarnation', () => {
+    world.holds(1, 1, 'alive', 7n);
+    checker.own(1);
+    world.tableFrom = 'one';
+    world.holds(0, 1, 'alive', 7n);
+    checker.heldBy(0, 1);
+    world.tableFrom = 'another';
+    world.holds(0, 1, 'alive', 8n);
+    checker.heldBy(0, 1);
+    expect(broken()).toEqual(['merge-law']);
+  });
+
   test("incarnation-back: a member's own", () => {
     for (const incarnation of [5n, 6n, 6n]) {
       world.holds(1, 1, 'alive', incarnation);
