@@ -247,6 +247,7 @@ test('random lags and repeated moves lose nothing silently', 10, (seed) => {
   for (const gateway of upTo(3)) sim.network.throttle(gateway, undefined);
   for (const leaf of leaves) sim.narrow(leaf, Number.POSITIVE_INFINITY);
   // Frames that are already queued keep their throttled rate, and a leaf reports its gap only when it is back.
+  sim.run(Math.max(0, ...upTo(3).map((gateway) => sim.network.chokedUntilMs(gateway, 0) - sim.nowMs)));
   until(sim, () => leaves.every((leaf) => sim.gatewayOf(leaf) !== undefined), 300_000);
   sim.run(90_000);
   for (const leaf of leaves) {
