@@ -12,6 +12,7 @@ import { createElection, type Election } from '../../../src/modules/election/ind
 import { createLocks, type Lock, type Locks } from '../../../src/modules/lock/index.js';
 import { createQuorum, type Quorum } from '../../../src/modules/quorum/index.js';
 import { createStore, type Store } from '../../../src/modules/store/store.js';
+import { AGE_MS } from '../../../src/protocol/broadcast/message-cache.js';
 import { STALLED_MS } from '../../../src/protocol/broadcast/receipts.js';
 import { Random } from '../../../src/protocol/random.js';
 import { createMemoryNetwork } from '../../../src/transport/memory.js';
@@ -55,6 +56,8 @@ export class World {
   readonly joined: string[] = [];
   readonly heard: string[] = [];
   #held: Lock | undefined;
+  /** The held lock could not be renewed after its voters' leader was deposed. */
+  #hasExpiredInElection = false;
   #proposed = 0;
   #isRecording = true;
   #termsBefore = '';
@@ -120,12 +123,20 @@ export class World {
     await clock.advance(5000);
     this.#isRecording = false;
     this.#termsBefore = this.#terms();
+    this.#watchLock(this.#held, first.locks);
     for (const { cluster } of this.servers) {
       cluster.on('joined', ({ member }) =>
         this.joined.push(`${member.address} ${member.via ? 'by a gateway' : member.protocol}`),
       );
       cluster.on('message', ({ type, from }) => type > 127 && this.heard.push(`${type} of ${from.address}`));
     }
+  }
+
+  #watchLock({ signal }: Lock, locks: Locks): void {
+    const before = locks.stats().term;
+    signal.addEventListener('abort', () => {
+      this.#hasExpiredInElection = locks.stats().term !== before && /not renewed/.test(signal.reason.message);
+    });
   }
 
   /** The number of the session that holds a lock. */
@@ -221,7 +232,7 @@ export class World {
   }
 
   /**
-   * @param maySay - whether the speaker was allowed to cause a change of leader.
+   * @param maySay - whether the speaker was allowed to depose leaders, which can make a lock expire.
    * @param mayWrite - whether the speaker was allowed to write to the store and have commands applied.
    * @returns the problems that remain after a quiet period. Empty if the cluster is unharmed.
    */
@@ -276,6 +287,8 @@ export class World {
       if (packetsFailed + handlersFailed > 0)
         troubles.push(`${one.address}: ${packetsFailed} packets and ${handlersFailed} handlers failed`);
     }
+    // The speaker may have posed as a leader until its end. A proposal to a vanished leader rightly has no outcome.
+    if (maySay) await this.clock.advance(3 * LEASE_MS);
     for (const { cluster, quorum, locks, store } of this.servers) {
       await tries(`${cluster.address} proposes`, () => quorum.propose('after', { timeoutMs: 20_000 }));
       await tries(`${cluster.address} locks`, async () =>
@@ -300,6 +313,7 @@ export class World {
     await check('the page has the store', () => VOTERS.every((_, i) => this.pageStore.get(`key ${i}`) === 'after'));
     for (const { cluster } of this.servers) {
       // A broadcast queue to an unresponsive neighbor is dropped only after STALLED_MS, which may start during this wait.
+      // So may the AGE_MS for which an announced broadcast is awaited.
       await check(
         `${cluster.address} is done with all`,
         () => {
@@ -307,10 +321,11 @@ export class World {
           const left = OPEN.filter((name) => stats[name] !== 0).map((name) => `${name} ${stats[name]}`);
           return left.length === 0 || left;
         },
-        2 * STALLED_MS,
+        2 * Math.max(STALLED_MS, AGE_MS),
       );
     }
     const held = this.#held as Lock;
+    if (maySay && this.#hasExpiredInElection) return troubles;
     if (held.signal.aborted) troubles.push('a lock was lost');
     const [, other] = this.servers as [Server, Server];
     const stolen = await this.within(other.locks.tryAcquire('held'), 10_000);
