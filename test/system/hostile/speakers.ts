@@ -348,6 +348,10 @@ function dialled(world: World): PairSocket {
 async function member(world: World, words: Words): Promise<Speaker> {
   const cluster: Cluster = await world.member('eve');
   await world.within(cluster.join('m1'), 5000);
+  cluster.on({ type: 96, schema: undefined }, ({ data }) => {
+    const to = String((data as { m?: { to?: unknown } }).m?.to);
+    if (VOTERS.some((name) => to.startsWith(`${name}#`))) world.errors.push(`eve was taken for the voter ${to}`);
+  });
   const { transport } = cluster.shell.framer;
   return {
     say: () =>

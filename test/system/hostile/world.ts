@@ -56,7 +56,7 @@ export class World {
   readonly joined: string[] = [];
   readonly heard: string[] = [];
   #held: Lock | undefined;
-  /** The held lock could not be renewed after its voters' leader was deposed. */
+  /** The holder gave up its lock after the leader was deposed, and while every voter still listed it. */
   #hasExpiredInElection = false;
   #proposed = 0;
   #isRecording = true;
@@ -135,7 +135,8 @@ export class World {
   #watchLock({ signal }: Lock, locks: Locks): void {
     const before = locks.stats().term;
     signal.addEventListener('abort', () => {
-      this.#hasExpiredInElection = locks.stats().term !== before && /not renewed/.test(signal.reason.message);
+      const isStillHeld = this.servers.every((one) => one.locks.stats().locksHeld === 1);
+      this.#hasExpiredInElection = isStillHeld && locks.stats().term !== before;
     });
   }
 
