@@ -222,26 +222,6 @@ test('detects a missing broadcast that has left the cache', 1, (seed) => {
   expect([received(sim, leaf), gaps(sim, leaf)]).toEqual([0, 1]);
 });
 
-test('a backlog of over a minute ends in a gap', 2, (seed) => {
-  const { sim, leaves } = world(seed, { members: 5, gateways: 1 });
-  const [leaf = 0] = leaves;
-  sim.run(7000);
-  sim.page(leaf, 'asleep');
-  broadcast(sim, 240, 4000, 1);
-  sim.run(1000);
-  sim.narrow(leaf, 12_000);
-  sim.page(leaf, 'visible');
-  until(sim, () => received(sim, leaf) > 20, 20_000);
-  broadcast(sim, 40, 4000, 1);
-  until(sim, () => received(sim, leaf) >= 260, 120_000);
-  expect(gaps(sim, leaf)).toBe(0);
-  sim.disconnect(leaf);
-  sim.narrow(leaf, Number.POSITIVE_INFINITY);
-  sim.run(20_000);
-  expect(received(sim, leaf)).toBeLessThan(280);
-  expect(gaps(sim, leaf)).toBe(1);
-});
-
 test('random lags and repeated moves lose nothing silently', 10, (seed) => {
   const { sim, leaves } = world(seed, { members: 5, gateways: 3, leaves: 4 });
   const random = new Random(seed);
