@@ -140,7 +140,7 @@ await describeReleases(
         await ofBrowser['./channels'].createChannels(leaf).subscribe('room');
         await startClient(ofBrowser, [url], 'ben').subscribe('room');
         const learned = [...lines.mock.calls, ...sessions.mock.calls].map((args) => Object(args.at(-1)).revision);
-        const revision = { '48d913d': 3, '39f1671c': 4, a3e44640: 5, '2bd43e00': 5, de40a978: 5 }[
+        const revision = { '48d913d': 3, '39f1671c': 4, a3e44640: 5, '2bd43e00': 5, de40a978: 5, e5d1cadc: 5 }[
           String(released.commit)
         ];
         expect(learned).toEqual(ofBrowser === ofGateway ? Array(4).fill(CLIENT_REVISION) : [revision, revision]);

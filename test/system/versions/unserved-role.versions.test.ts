@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Diagnosis } from '../../../src/modules/admin/types.js';
-import { describeReleases, packageOf, SINCE_0_2, today, type Version } from './versions.js';
+import { describeReleases, isSince08, packageOf, SINCE_0_2, today, type Version } from './versions.js';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -49,9 +49,10 @@ await describeReleases(
         // A busy host causes real stalls.
         return { checked, findings: findings.filter(({ code }) => code !== 'event-loop-stalled') };
       };
+      const found = { code: 'role-unserved', message: expect.stringMatching(/the tags "workers"$/) };
       expect(await Promise.all([doctor(today), doctor(released)])).toMatchObject([
-        { checked: 2, findings: [{ code: 'role-unserved', message: expect.stringMatching(/the tags "workers"$/) }] },
-        { checked: 2, findings: [] },
+        { checked: 2, findings: [found] },
+        { checked: 2, findings: isSince08(released) ? [found] : [] },
       ]);
     }),
   SINCE_0_2,

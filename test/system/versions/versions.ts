@@ -29,8 +29,10 @@ import { exclusively } from '../../../tools/exclusively.mjs';
 
 /** The releases without streams, named messages, channels, clients, rings, schedules and automatic voters. */
 export const BEFORE_0_2 = ['6565b9f', '5be66b6'] as const;
-/** Version 0.7.0 and later. Add each new release here. */
-const SINCE_0_7 = ['de40a978'] as const;
+/** Version 0.8.0 and later. Add each new release here. */
+const SINCE_0_8 = ['e5d1cadc'] as const;
+/** Version 0.7.0 and later. */
+const SINCE_0_7 = ['de40a978', ...SINCE_0_8] as const;
 /** Version 0.5.0 and later. */
 export const SINCE_0_5 = ['a3e44640', '2bd43e00', ...SINCE_0_7] as const;
 /** Version 0.4.0 and later. */
@@ -177,6 +179,11 @@ export function is02({ commit }: Version): boolean {
 /** Whether a version is 0.7.0 or later. */
 export function isSince07({ commit }: Version): boolean {
   return commit === undefined || SINCE_0_7.some((one) => one === commit);
+}
+
+/** Whether a version is 0.8.0 or later. */
+export function isSince08({ commit }: Version): boolean {
+  return commit === undefined || SINCE_0_8.some((one) => one === commit);
 }
 
 /** A release and today's version in both orders, for `test.each`. A test's title takes the names with `$name`. */
