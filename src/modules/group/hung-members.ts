@@ -1,57 +1,88 @@
 /**
- * The members of a group whose requests time out although they respond to probes. They are asked last.
+ * The members of a group whose requests time out although they respond to probes. Two timeouts in a row pause a member,
+ * and a response ends that. Each member has a cost, and the next one with the lowest cost gets the call:
  *
- * | since its last response          | the member                |
- * |----------------------------------|---------------------------|
- * | one timeout                      | takes its turns           |
- * | two or more, the latest recently | comes last                |
- * | two or more, and then a pause    | gets one call at a time   |
+ * | the member                             | while the others keep up | while one of them has an overdue call |
+ * |----------------------------------------|--------------------------|---------------------------------------|
+ * | is not paused                          | 0                        | its open calls                        |
+ * | is paused                              | its open calls + 1       | its open calls + 1                    |
+ * | has waited out its pause, and is idle  | 0, so it gets one call   | 1                                     |
+ *
+ * With nobody paused, all costs are 0, which is round-robin.
  */
 import type { Clock } from '../../base/clock.js';
-import type { MemberId } from '../../index.js';
+import type { Member, MemberId } from '../../index.js';
+import type { OpenCalls } from './open-calls.js';
 
 /** The pause is the longer of these. Source: guess, so that a caller waits for a sixth of its time at most. */
 const PAUSE_MS_MIN = 5000;
 const PAUSE_TIMEOUTS = 5;
+/** A quiet caller has no call to test a member with after its pause. Source: the same as for failing requests. */
+const REPORTED_MS = 60_000;
+
+interface Pause {
+  /** The request that timed out last, and when. */
+  readonly request: string;
+  readonly atMs: number;
+  readonly untilMs: number;
+}
+
+const free = (): number => 0;
 
 export class HungMembers {
   readonly #timedOut = new Set<MemberId>();
-  /** For each member with two timeouts in a row, when its pause ends. */
-  readonly #pausedUntilMs = new Map<MemberId, number>();
+  readonly #paused = new Map<MemberId, Pause>();
 
-  constructor(private readonly clock: Pick<Clock, 'now'>) {}
+  /** @param open - has only members with open calls, also those that are no longer in the group. */
+  constructor(
+    private readonly clock: Pick<Clock, 'now'>,
+    private readonly members: ReadonlyMap<MemberId, Member>,
+    private readonly open: ReadonlyMap<MemberId, OpenCalls>,
+  ) {}
 
-  timedOut(id: MemberId, timeoutMs: number): void {
-    const untilMs = this.clock.now() + Math.max(PAUSE_MS_MIN, PAUSE_TIMEOUTS * timeoutMs);
-    if (this.#timedOut.has(id)) this.#pausedUntilMs.set(id, untilMs);
+  timedOut(id: MemberId, request: string, timeoutMs: number): void {
+    if (!this.members.has(id)) return;
+    const atMs = this.clock.now();
+    const untilMs = atMs + Math.max(PAUSE_MS_MIN, PAUSE_TIMEOUTS * timeoutMs);
+    if (this.#timedOut.has(id)) this.#paused.set(id, { request, atMs, untilMs });
     else this.#timedOut.add(id);
   }
 
-  /** Its handler has responded in time. @param others - as for {@link comesLast}. */
-  responded(id: MemberId, others: number): void {
-    // The common cause may have ended, so the others get their next call now.
-    if (this.#pausedUntilMs.has(id) && this.#isCommon(others))
-      for (const other of this.#pausedUntilMs.keys()) this.#pausedUntilMs.set(other, this.clock.now());
-    this.forget(id);
-  }
-
+  /** Its handler has responded in time, or it has left the group. */
   forget(id: MemberId): void {
     this.#timedOut.delete(id);
-    this.#pausedUntilMs.delete(id);
+    this.#paused.delete(id);
   }
 
-  /**
-   * @param isBusy - whether it has an open request of this group.
-   * @param others - the number of members that the group can call.
-   */
-  comesLast(id: MemberId, isBusy: boolean, others: number): boolean {
-    const untilMs = this.#pausedUntilMs.get(id);
-    if (untilMs === undefined || this.#isCommon(others)) return false;
-    return isBusy || this.clock.now() < untilMs;
+  /** @returns the present cost of a call to each member. */
+  costs(): (id: MemberId) => number {
+    if (this.#paused.size === 0) return free;
+    const nowMs = this.clock.now();
+    const othersKeepUp = this.#othersKeepUp(nowMs);
+    return (id) => {
+      const open = this.open.get(id)?.size ?? 0;
+      const pause = this.#paused.get(id);
+      if (othersKeepUp && !(pause && this.#holds(id, pause, nowMs))) return 0;
+      return pause ? open + 1 : open;
+    };
   }
 
-  /** If most members time out, the cause is probably common, and the rest could not take all calls. */
-  #isCommon(others: number): boolean {
-    return this.#pausedUntilMs.size > others / 2;
+  /** The paused members, for `doctor`. */
+  avoided(): { readonly member: MemberId; readonly request: string }[] {
+    const nowMs = this.clock.now();
+    return [...this.#paused].flatMap(([member, pause]) =>
+      this.#holds(member, pause, nowMs) || nowMs - pause.atMs < REPORTED_MS ? { member, request: pause.request } : [],
+    );
+  }
+
+  /** After its time has passed, a pause still allows only one call at a time. */
+  #holds(id: MemberId, { untilMs }: Pause, nowMs: number): boolean {
+    return nowMs < untilMs || this.open.has(id);
+  }
+
+  #othersKeepUp(nowMs: number): boolean {
+    for (const [id, calls] of this.open)
+      if (!this.#paused.has(id) && this.members.has(id) && calls.hasOverdue(nowMs)) return false;
+    return true;
   }
 }

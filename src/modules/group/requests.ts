@@ -3,9 +3,11 @@ import { whenAborted } from '../../base/drive.js';
 import { GossipError, type GossipErrorCode } from '../../base/errors.js';
 import { loginGuard, type ModuleCall, settingsOf } from '../../cluster/module-host.js';
 import type { Cluster, Member, MemberId } from '../../index.js';
+import { keyOf } from '../../messages/message-types.js';
 import { RequestError } from '../../messages/request-error.js';
 import type { RoutedCall } from '../routed-call.js';
 import { HungMembers } from './hung-members.js';
+import { OpenCalls } from './open-calls.js';
 import { Rotation } from './rotation.js';
 
 /** Options for a request to a group; see `Cluster.request`. */
@@ -89,12 +91,11 @@ async function pooled<T>(items: readonly T[], work: (item: T, index: number) => 
 }
 
 export class GroupRequests {
-  /** By member: cancels its open requests of {@link any}. */
-  readonly #pending = new Map<MemberId, Set<(why: GossipError) => void>>();
+  readonly #pending = new Map<MemberId, OpenCalls>();
   readonly #firstAttempts: Rotation;
   /** If a retry took a turn, the next call could start at the member that has just failed. */
   readonly #retries: Rotation;
-  readonly #hung: HungMembers;
+  readonly hung: HungMembers;
   /** How often a request was sent to another member after a failure. */
   again = 0;
 
@@ -105,7 +106,7 @@ export class GroupRequests {
   ) {
     this.#firstAttempts = new Rotation(cluster, members);
     this.#retries = new Rotation(cluster, members);
-    this.#hung = new HungMembers(settingsOf(cluster).clock);
+    this.hung = new HungMembers(settingsOf(cluster).clock, members, this.#pending);
   }
 
   /** Open requests of {@link any}. */
@@ -144,7 +145,7 @@ export class GroupRequests {
     let hasWaited = false;
     for (;;) {
       const rotation = failure || search?.isRepeated ? this.#retries : this.#firstAttempts;
-      const member = rotation.next(tried, this.#comesLast);
+      const member = rotation.next(tried, this.hung.costs());
       const isLastRound = !search || search.isOver() || failure?.code === 'ERR_REFUSED';
       if (!member && !hasWaited && isLastRound && this.arrivals.isExpected) {
         const hasMember = () => [...this.members.keys()].some((id) => id !== this.cluster.id && !tried.has(id));
@@ -185,7 +186,8 @@ export class GroupRequests {
 
   /** Sends a request to a member, and cancels it if the member leaves the group. */
   async #request<A>(member: Member, call: ModuleCall<A>, options: AskOptions): Promise<A> {
-    const { signal } = options;
+    const { clock, requestTimeoutMs } = settingsOf(this.cluster);
+    const { signal, timeoutMs = requestTimeoutMs } = options;
     const attempt = new AbortController();
     let why: GossipError | undefined;
     const giveUp = (reason: GossipError) => {
@@ -195,16 +197,16 @@ export class GroupRequests {
     const abort = () => attempt.abort(signal?.reason);
     if (signal?.aborted) abort();
     const stop = signal && whenAborted(signal, abort);
-    const pending = this.#pending.get(member.id) ?? new Set();
-    this.#pending.set(member.id, pending.add(giveUp));
+    const pending = this.#pending.get(member.id) ?? new OpenCalls();
+    pending.add(giveUp, clock.now(), timeoutMs);
+    this.#pending.set(member.id, pending);
     try {
       const response = await call.attempt(member, { ...options, signal: attempt.signal });
-      this.#hung.responded(member.id, this.#others);
+      this.hung.forget(member.id);
       return response;
     } catch (error) {
-      if (error instanceof RequestError) this.#hung.responded(member.id, this.#others);
-      else if (isOf(error, 'ERR_TIMEOUT') && this.members.has(member.id))
-        this.#hung.timedOut(member.id, options.timeoutMs ?? settingsOf(this.cluster).requestTimeoutMs);
+      if (error instanceof RequestError) this.hung.forget(member.id);
+      else if (isOf(error, 'ERR_TIMEOUT')) this.hung.timedOut(member.id, String(keyOf(call.request)), timeoutMs);
       throw why ?? error;
     } finally {
       stop?.();
@@ -213,28 +215,11 @@ export class GroupRequests {
     }
   }
 
-  readonly #comesLast = ({ id, state }: Member): boolean =>
-    state !== 'alive' || this.#hung.comesLast(id, this.#pending.has(id), this.#others);
-
-  get #others(): number {
-    return this.members.size - Number(this.members.has(this.cluster.id));
-  }
-
-  /** A member is no longer in the group. */
-  forget(id: MemberId): void {
-    this.#hung.forget(id);
-  }
-
   gone(id: MemberId): void {
-    this.#giveUp(this.#pending.get(id), new GossipError('ERR_UNREACHABLE', `${id} has left the group`));
+    this.#pending.get(id)?.cancel(new GossipError('ERR_UNREACHABLE', `${id} has left the group`));
   }
 
   close(): void {
-    for (const pending of this.#pending.values())
-      this.#giveUp(pending, new GossipError('ERR_CLOSED', 'this group is closed'));
-  }
-
-  #giveUp(pending: ReadonlySet<(why: GossipError) => void> | undefined, why: GossipError): void {
-    for (const giveUp of [...(pending ?? [])]) giveUp(why);
+    for (const pending of this.#pending.values()) pending.cancel(new GossipError('ERR_CLOSED', 'this group is closed'));
   }
 }

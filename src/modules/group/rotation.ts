@@ -9,16 +9,19 @@ export class Rotation {
     private readonly members: ReadonlyMap<MemberId, Member>,
   ) {}
 
-  /** The next other member that was not tried yet. One that comes last is chosen only if no other is left. */
-  next(tried: ReadonlySet<MemberId>, comesLast: (member: Member) => boolean): Member | undefined {
-    let last: Member | undefined;
-    for (let left = this.members.size; left > 0; left--) {
+  /** Of the other members that were not tried yet, the next one with the lowest cost. Suspects come last. */
+  next(tried: ReadonlySet<MemberId>, costOf: (id: MemberId) => number): Member | undefined {
+    let best: Member | undefined;
+    let lowest = Number.POSITIVE_INFINITY;
+    for (let left = this.members.size; left > 0 && lowest > 0; left--) {
       const member = this.#turn();
       if (member.id === this.self.id || tried.has(member.id)) continue;
-      if (!comesLast(member)) return member;
-      last ??= member;
+      const cost = member.state === 'alive' ? costOf(member.id) : Number.POSITIVE_INFINITY;
+      if (best && cost >= lowest) continue;
+      best = member;
+      lowest = cost;
     }
-    return last;
+    return best;
   }
 
   /** The next member. The group must not be empty. */

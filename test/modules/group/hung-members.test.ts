@@ -117,12 +117,125 @@ test('a paused member gets what no other takes', async () => {
 
 test.each([
   [4, 2, [0, 0, 6, 6]],
-  [3, 2, [4, 4, 4]],
+  [3, 2, [0, 0, 12]],
 ])('of %d members, %d hung ones give the shares %j', async (count, hung, shares) => {
   const { h, burst, timeOut } = await hungFleet(count, hung);
   await timeOut();
   await h.clock.advance(1000);
   expect(await burst(12)).toEqual(shares);
+});
+
+test('a paused member helps while another is overdue', async () => {
+  const { h, handlers, burst, timeOut } = await hungFleet(2);
+  await timeOut();
+  handlers[1] = never;
+  expect(await burst(4)).toEqual([0, 4]);
+  await h.clock.advance(24);
+  expect(await burst(1)).toEqual([0, 1]);
+  await h.clock.advance(1);
+  expect(await burst(4)).toEqual([4, 0]);
+  expect(await burst(6)).toEqual([3, 3]);
+});
+
+test('the pause holds again when the others catch up', async () => {
+  const { h, handlers, burst, timeOut } = await hungFleet(2);
+  await timeOut();
+  handlers[1] = () => new Promise((resolve) => h.clock.schedule(30, () => resolve(1)));
+  await burst(4);
+  await h.clock.advance(25);
+  expect(await burst(2)).toEqual([2, 0]);
+  await h.clock.advance(5);
+  expect(await burst(10)).toEqual([0, 10]);
+  await h.clock.advance(25);
+  expect(await burst(2)).toEqual([2, 0]);
+});
+
+test('each call is overdue by its own timeout', async () => {
+  const { h, group, handlers, burst, timeOut } = await hungFleet(2);
+  await timeOut();
+  handlers[1] = never;
+  group.requestAny(work, 1, { timeoutMs: 4000 }).catch(() => {});
+  await h.clock.advance(500);
+  expect(await burst(4)).toEqual([0, 4]);
+  await h.clock.advance(25);
+  expect(await burst(4)).toEqual([4, 0]);
+});
+
+test('a long call is overdue after shorter ones have ended', async () => {
+  const { h, group, handlers, burst, timeOut } = await hungFleet(2);
+  await timeOut();
+  handlers[1] = never;
+  group.requestAny(work, 1, { timeoutMs: 4000 }).catch(() => {});
+  await h.clock.advance(0);
+  handlers[1] = () => 1;
+  await burst(1);
+  await h.clock.advance(999);
+  group.requestAny(work, 1, { timeoutMs: 8000 }).catch(() => {});
+  await h.clock.advance(1);
+  expect(await burst(1)).toEqual([1, 0]);
+});
+
+test('overdue calls of a former member end no pause', async () => {
+  const { h, api, workers, runs, handlers } = await hungFleet(3, 2);
+  for (const worker of workers) worker.setMetadata({ ready: true });
+  await h.clock.advance(1000);
+  const group = createGroup(api, { where: { ready: true } });
+  const calls = (count: number, timeoutMs: number) => {
+    for (const _ of range(count)) group.requestAny(work, 1, { timeoutMs }).catch(() => {});
+  };
+  calls(3, 4000);
+  workers[0].setMetadata({ ready: false });
+  await h.clock.advance(1000);
+  calls(4, 100);
+  await h.clock.advance(100);
+  handlers[2] = never;
+  runs.fill(0);
+  calls(10, 100);
+  await h.clock.advance(0);
+  expect(runs).toEqual([0, 0, 10]);
+});
+
+test('with nobody paused, an overdue member keeps its turns', async () => {
+  const { h, burst } = await hungFleet(2);
+  await burst(10);
+  await h.clock.advance(50);
+  expect(await burst(10)).toEqual([5, 5]);
+});
+
+test('aborted calls do not pause a hung member', async () => {
+  const { h, group, burst } = await hungFleet(2);
+  const deadline = new AbortController();
+  for (const _ of range(10)) group.requestAny(work, 1, { signal: deadline.signal }).catch(() => {});
+  await h.clock.advance(1000);
+  deadline.abort();
+  await h.clock.advance(0);
+  expect(await burst(10)).toEqual([5, 5]);
+});
+
+test.each([
+  [2, 0.65, 1600],
+  [2, 0.8, 1200],
+  [3, 0.75, 2000],
+])('%d workers at load %d survive a stall of %d ms', { timeout: 30_000 }, async (count, load, stallMs) => {
+  const JOB_MS = 100;
+  const { h, handlers, call } = await hungFleet(count, 0, 1000);
+  const stallAtMs = h.clock.now() + 2000;
+  for (const at of range(count)) {
+    // It runs one job at a time, also those that have timed out.
+    let freeMs = 0;
+    handlers[at] = () => {
+      freeMs = Math.max(freeMs, h.clock.now()) + JOB_MS;
+      if (at === 0 && freeMs > stallAtMs) freeMs = Math.max(freeMs, stallAtMs + stallMs + JOB_MS);
+      return new Promise((resolve) => h.clock.schedule(freeMs - h.clock.now(), () => resolve(at)));
+    };
+  }
+  const calls: Promise<unknown>[] = [];
+  while (h.clock.now() < stallAtMs + 12_000) {
+    calls.push(call());
+    await h.clock.advance(Math.round(JOB_MS / count / load));
+  }
+  const results = await h.within(Promise.all(calls), count * 1000);
+  expect(results.filter((result) => typeof result === 'string')).toEqual([]);
 });
 
 test('a member that has left no longer counts as hung', async () => {
@@ -145,6 +258,11 @@ test('timeouts of a former member do not count', async () => {
   runs.fill(0);
   await h.within(Promise.all(calls(10)), 2000);
   expect(runs).toEqual([0, 0, 10]);
+  workers[0].setMetadata({ ready: true });
+  await h.until(() => group.has(workers[0].id), 1000);
+  runs.fill(0);
+  await h.within(Promise.all(calls(2)), 2000);
+  expect(runs[0]).toBe(1);
 });
 
 test('another group still gives it turns', async () => {
@@ -166,10 +284,12 @@ test('under 5 % of a minute of calls wait for it', async () => {
   expect(runs[0]).toBeLessThan(0.05 * 6000);
 }, 30_000);
 
-test('all get their share again after a common stall', async () => {
+test('after a common stall, all get their share when their pauses end', async () => {
   const { h, handlers, runs, call } = await hungFleet(4, 4);
   for (const _ of range(2)) await h.within(call(), 1000);
   handlers.fill(() => 0);
+  expect(await h.within(call(), 0)).toBe(0);
+  await h.clock.advance(5000);
   runs.fill(0);
   for (const _ of range(40)) await h.within(call(), 0);
   expect(runs).toEqual([10, 10, 10, 10]);
