@@ -6,16 +6,17 @@ import { DEFAULT_LIMITS } from '../../base/limits.js';
 import { resolveLogger } from '../../base/logger.js';
 import type { Cipher, Cluster, Transport } from '../../index.js';
 import { agentOf } from './agent.js';
-import { failingRequestNotes } from './call-faults.js';
+import { avoidedWorkerNotes, failingRequestNotes } from './call-faults.js';
 import { Caller } from './caller.js';
 import type { Result } from './calls.js';
-import { confirmed, deadReplicaNotes, diagnose } from './diagnose.js';
-import { examine } from './examine.js';
+import { confirmed, deadReplicaNotes, diagnose, type Examination } from './diagnose.js';
+import { examine, withNames } from './examine.js';
+import { namesOf } from './names.js';
 import { addReported, harmlessNotes } from './reported.js';
 import { AdminSession, type Entry, withoutRestarted } from './session.js';
 import { summarize } from './status.js';
 import { mergeJournals } from './timeline.js';
-import type { Admin, Timeline } from './types.js';
+import type { Admin, Diagnosis, Finding, Timeline } from './types.js';
 
 /** The default timeout of one request. Source: guess, above a round trip between continents. */
 export const TIMEOUT_MS = 3000;
@@ -148,24 +149,35 @@ function operate(session: AdminSession, close: () => Promise<void>): Operator {
       const responders = responses.map(({ member }) => member);
       return { events: mergeJournals(responses, members), unanswered: withoutRestarted(unanswered, responders) };
     },
-    async doctor() {
-      let facts = await examine(session);
-      const found = diagnose(facts);
-      let findings = addReported(found, [facts], unixMs(session.clock));
-      if (findings.length > 0) {
-        await sleep(session.clock, RECHECK_MS, {});
-        const earlier = facts;
-        facts = await examine(session);
-        findings = addReported(confirmed(found, diagnose(facts)), [earlier, facts], unixMs(session.clock));
-      }
-      const { reports, unanswered } = facts;
-      const notes = [...harmlessNotes(facts, findings), ...failingRequestNotes(reports), ...deadReplicaNotes(facts)];
-      return {
-        findings,
-        checked: reports.length,
-        unanswered: withoutRestarted(unanswered, reports),
-        ...(notes.length > 0 && { notes }),
-      };
-    },
+    doctor: () => doctor(session),
+  };
+}
+
+async function doctor(session: AdminSession): Promise<Diagnosis> {
+  const first = await examine(session);
+  const found = diagnose(first);
+  if (addReported(found, [first], unixMs(session.clock)).length === 0) {
+    const healthy = diagnosisOf(first, []);
+    return healthy.notes ? diagnosisOf(await withNames(session, first), []) : healthy;
+  }
+  await sleep(session.clock, RECHECK_MS, {});
+  const facts = await withNames(session, await examine(session));
+  return diagnosisOf(facts, addReported(confirmed(found, diagnose(facts)), [first, facts], unixMs(session.clock)));
+}
+
+function diagnosisOf(facts: Examination, findings: readonly Finding[]): Diagnosis {
+  const { members, reports, unanswered } = facts;
+  const names = namesOf(members, reports);
+  const notes = [
+    ...harmlessNotes(facts, findings),
+    ...failingRequestNotes(reports, names),
+    ...avoidedWorkerNotes(reports, names),
+    ...deadReplicaNotes(facts),
+  ];
+  return {
+    findings,
+    checked: reports.length,
+    unanswered: withoutRestarted(unanswered, reports),
+    ...(notes.length > 0 && { notes }),
   };
 }

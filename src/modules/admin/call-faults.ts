@@ -1,31 +1,32 @@
 /** Turns the failed calls that members report into findings and notes. */
-import type { MissingTarget } from '../../cluster/messaging/call-stats.js';
+import type { CallTarget, MissingTarget } from '../../cluster/messaging/call-stats.js';
 import type { CallFaults, Report } from './calls.js';
-import { groupBy, namesOf } from './status.js';
+import { type Names, quoted } from './names.js';
+import { groupBy } from './status.js';
 import type { Finding } from './types.js';
 
 const NOTES_MAX = 10;
 
-/** A name or tag is the application's text, and must not pass for a part of the sentence. */
-const quoted = (text: string): string => JSON.stringify(text);
-
 /** One finding for each role or ring whose callers find no member, or no handler. */
-export function unservedRoles(reports: readonly Report[]): Finding[] {
+export function unservedRoles(reports: readonly Report[], names: Names): Finding[] {
   const all = reports.flatMap((by) => (by.callFaults?.missing ?? []).map((target) => ({ ...target, by })));
   return groupBy(all, ({ kind, tag = '', code }) => `${kind} ${code} ${tag}`).map((group) => {
     const [target] = group;
-    const callers = group.map(({ by }) => by);
+    const callers = group.map(({ by }) => by.id);
     const faults = target.by.callFaults as CallFaults;
-    const to = target.tag === undefined ? 'a group without a tag' : `the ${target.kind} ${quoted(target.tag)}`;
     const lacking = target.code === 'ERR_NO_HANDLER' ? 'handler' : 'member';
-    const calls = `the last ten calls of ${namesOfCallers(callers)} to ${to}`;
+    const calls = `the last ten calls of ${names(callers)} to ${targetText(target)}`;
     return {
       code: 'role-unserved',
-      members: callers.map(({ id }) => id),
+      members: callers,
       message: `${calls} found no ${lacking}, most recently for request ${quoted(target.request)}; ${tagsText(faults)}`,
       fix: fixOf(target, faults),
     };
   });
+}
+
+function targetText({ kind, tag }: CallTarget): string {
+  return tag === undefined ? 'a group without a tag' : `the ${kind} ${quoted(tag)}`;
 }
 
 function tagsText({ tags, tagCount }: CallFaults): string {
@@ -44,22 +45,29 @@ function fixOf({ kind, tag, code }: MissingTarget, { tags }: CallFaults): string
 }
 
 /** Other requests that mostly fail. They are no findings, because a visitor can cause them. */
-export function failingRequestNotes(reports: readonly Report[]): string[] {
+export function failingRequestNotes(reports: readonly Report[], names: Names): string[] {
   const all = reports.flatMap((by) => (by.callFaults?.failing ?? []).map((failing) => ({ ...failing, by })));
   const notes = groupBy(all, ({ request, code }) => `${code} ${request}`).map((group) => {
     const [{ request, code }] = group;
     const sum = (field: 'calls' | 'failures') => group.reduce((total, one) => total + one[field], 0);
-    const calls = `the last ${sum('calls')} calls of ${namesOfCallers(group.map(({ by }) => by))}`;
+    const calls = `the last ${sum('calls')} calls of ${names(group.map(({ by }) => by.id))}`;
     return `request ${quoted(request)} failed in ${sum('failures')} of ${calls}, mostly with ${code}`;
   });
-  const more = notes.length > NOTES_MAX ? [`${notes.length - NOTES_MAX} more requests mostly fail`] : [];
-  return [...notes.slice(0, NOTES_MAX), ...more];
+  return first(notes, 'more requests mostly fail');
 }
 
-function namesOfCallers(callers: readonly Report[]): string {
-  const named = callers.map(({ id, address, callFaults }) => ({
-    id,
-    address: callFaults?.name ? `${quoted(callFaults.name)} (${address})` : address,
-  }));
-  return namesOf(named)(named.map(({ id }) => id));
+/** One note for each worker that callers avoid. They are no findings, because the other workers take its calls. */
+export function avoidedWorkerNotes(reports: readonly Report[], names: Names): string[] {
+  const all = reports.flatMap((by) => (by.callFaults?.avoided ?? []).map((avoided) => ({ ...avoided, by })));
+  const notes = groupBy(all, ({ member, tag = '' }) => `${member} ${tag}`).map((group) => {
+    const [{ member, tag, request }] = group;
+    const calls = `the calls of ${names(group.map(({ by }) => by.id))} to ${targetText({ kind: 'role', tag })}`;
+    const cause = `it has timed out repeatedly, most recently for request ${quoted(request)}`;
+    return `${calls} avoid ${names([member])}: ${cause}; check whether its handler is stuck or overloaded`;
+  });
+  return first(notes, 'more workers are avoided');
+}
+
+function first(notes: readonly string[], rest: string): string[] {
+  return [...notes.slice(0, NOTES_MAX), ...(notes.length > NOTES_MAX ? [`${notes.length - NOTES_MAX} ${rest}`] : [])];
 }

@@ -2,22 +2,24 @@
 import { shorten } from '../../base/errors.js';
 import type { ModuleHost } from '../../cluster/module-host.js';
 import { isActive } from '../../protocol/membership/row.js';
-import type { Arguments, CallFaults, CallReport, Report } from './calls.js';
+import type { Arguments, AvoidedMember, CallFaults, CallReport, Report } from './calls.js';
+import { NAME_CHARS_MAX } from './names.js';
+import { groupBy } from './status.js';
 
 /** Source: 101 requests with names of 255 bytes, and ten error codes each. */
 const BYTES_MAX = 64 * 1024;
 /** Left free in a frame for its header, the cipher, and the fields beside the lists. */
 const SPARE_BYTES = 1024;
-/** The most entries of each list of faults, and the length of a name in them. Source: guess, what a person reads. */
+/** The most entries of each list of faults. Source: guess, what a person reads. */
 const LISTED_MAX = 30;
-const NAME_CHARS_MAX = 80;
 
 type Shell = ModuleHost['cluster']['shell'];
 /** Returns the first entries of a list that fit into the remaining room. */
 type Take = <T>(list: readonly T[]) => T[];
 
 /** Adds the parts about calls that were asked for. */
-export function withCalls({ cluster: { shell } }: ModuleHost, report: Report, args: Arguments<'report'>): Report {
+export function withCalls(host: ModuleHost, report: Report, args: Arguments<'report'>): Report {
+  const { shell } = host.cluster;
   if (!args.calls && !args.callFaults) return report;
   let room = Math.min(BYTES_MAX, shell.options.limits.frameBytesMax - bytesOf(report) - SPARE_BYTES);
   const take: Take = (list) =>
@@ -28,7 +30,7 @@ export function withCalls({ cluster: { shell } }: ModuleHost, report: Report, ar
   if (room < 0) return report;
   return {
     ...report,
-    callFaults: args.callFaults ? faultsOf(shell, take) : undefined,
+    callFaults: args.callFaults ? faultsOf(shell, avoidedOf(host), take) : undefined,
     calls: args.calls ? take(totalsOf(shell)) : undefined,
   };
 }
@@ -47,10 +49,18 @@ function totalsOf({ calls, options }: Shell): CallReport[] {
   return rows.sort((a, b) => Number(b.isFailing) - Number(a.isFailing));
 }
 
-function faultsOf({ calls, core, options }: Shell, take: Take): CallFaults | undefined {
+/** Each group learns separately, so several may avoid the same member. */
+function avoidedOf(host: ModuleHost): AvoidedMember[] {
+  const all = host
+    .operables()
+    .flatMap((one) => (one.kind === 'group' ? (one.describe().avoided as AvoidedMember[]) : []));
+  return groupBy(all, ({ member, tag = '' }) => `${member} ${tag}`).map(([one]) => one);
+}
+
+function faultsOf({ calls, core, options }: Shell, avoided: AvoidedMember[], take: Take): CallFaults | undefined {
   const nowMs = options.clock.now();
   const [missing, failing] = [calls?.counter.missing(nowMs) ?? [], calls?.counter.failing(nowMs) ?? []];
-  if (missing.length + failing.length === 0) return undefined;
+  if (missing.length + failing.length + avoided.length === 0) return undefined;
   const short = (text: string) => shorten(text, NAME_CHARS_MAX);
   const first = <T>(list: readonly T[], shortened: (entry: T) => T) => take(list.slice(0, LISTED_MAX).map(shortened));
   // Visitors may choose the tags of leaves, and could displace those of the servers.
@@ -67,5 +77,6 @@ function faultsOf({ calls, core, options }: Shell, take: Take): CallFaults | und
     tags: first(tags, short),
     tagCount: tags.length,
     failing: first(failing, (one) => ({ ...one, request: short(one.request) })),
+    avoided: first(avoided, (one) => ({ ...one, tag: one.tag && short(one.tag), request: short(one.request) })),
   };
 }

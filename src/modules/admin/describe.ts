@@ -21,9 +21,9 @@ export function libraryOf({ dialect, revision }: KnownMember): MemberInfo['libra
 export function describeMembers(
   { cluster: { shell } }: ModuleHost,
   journal: Journal,
-  { after, brief }: Arguments<'members'>,
+  { after, brief, serversOnly = brief }: Arguments<'members'>,
 ): Result<'members'> {
-  const rows = [...shell.core.members.all()].filter(({ id, via }) => id > after && !(brief && via));
+  const rows = [...shell.core.members.all()].filter(({ id, via }) => id > after && !(serversOnly && via));
   const members: MemberInfo[] = [];
   // A character takes up to three bytes, and the last member may exceed the page.
   let room = Math.min(PAGE_CHARS, shell.options.limits.frameBytesMax / 8);

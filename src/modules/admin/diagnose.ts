@@ -2,8 +2,9 @@
 import { recoverCommand } from '../recover-command.js';
 import { unservedRoles } from './call-faults.js';
 import type { PathTest, Report, Result, Verdict } from './calls.js';
+import { addressesOf, isNamed, type Names, namesByIdOf, namesOf } from './names.js';
 import type { MemberResponse } from './session.js';
-import { groupBy, type Names, namesOf, quorumLabel, quorumsOf } from './status.js';
+import { groupBy, quorumLabel, quorumsOf } from './status.js';
 import type { Finding, MemberInfo, Unanswered } from './types.js';
 
 /** A test of the path from one member to another, in that direction only. */
@@ -21,7 +22,7 @@ export interface Path {
 export interface Examination {
   /** Unix milliseconds, by the caller's clock. */
   readonly startedMs: number;
-  /** All full members that any member knows. */
+  /** All full members that any member knows. Their tags and metadata are empty until `withNames` has added them. */
   readonly members: readonly MemberInfo[];
   /** `aheadMs` compares the member's clock with the caller's, and may be wrong by `uncertaintyMs`. */
   readonly reports: readonly (Report & { readonly aheadMs: number; readonly uncertaintyMs: number })[];
@@ -36,23 +37,23 @@ export interface Examination {
 const SKEW_MS = 2000;
 
 export function diagnose(facts: Examination): Finding[] {
-  const names = namesOf([...facts.members, ...facts.reports]);
+  const names = namesOf(facts.members, facts.reports);
   const large = lostLargePackets(facts, names);
   const shared = sharedAddresses(facts);
   const unreachable = [...shared, ...unreachableAddresses(facts, idsOf(shared))];
   const causes = [...unreachable, ...keys(facts, names)];
-  const lonely = notJoined(facts, idsOf(causes));
+  const lonely = notJoined(facts, idsOf(causes), names);
   return [
     ...causes,
     ...blockedPaths('tcp', facts, idsOf(unreachable), names),
     ...blockedPaths('udp', facts, idsOf(unreachable), names),
     ...large,
-    ...clocks(facts),
+    ...clocks(facts, names),
     ...lonely,
     ...views(facts, idsOf([...causes, ...lonely]), names),
     ...quorums(facts, names).filter(({ members }) => !members.some((id) => idsOf(shared).has(id))),
-    ...absent(facts, idsOf(large)),
-    ...unservedRoles(facts.reports),
+    ...absent(facts, idsOf(large), names),
+    ...unservedRoles(facts.reports, names),
     ...versions(facts, names),
     ...gateways(facts, names),
   ];
@@ -74,17 +75,21 @@ function idsOf(findings: readonly Finding[]): Set<string> {
 const ids = (members: readonly { readonly id: string }[]): string[] => members.map(({ id }) => id);
 const works = ({ tcp, udp }: Path): boolean => tcp !== 'failed' || udp === 'ok';
 
-function sharedAddresses({ reports }: Examination): Finding[] {
+function sharedAddresses({ members, reports }: Examination): Finding[] {
   const groups = groupBy(reports, ({ address }) => address).filter((group) => group.length > 1);
-  return groups.map((group) => ({
-    code: 'address-unreachable',
-    members: ids(group),
-    message: `${group.length} members advertise the same address, ${group[0].address}`,
-    fix: 'set advertise (ISOGOSSIP_ADVERTISE) to an address of each member alone, or leave it unset',
-  }));
+  return groups.map((group) => {
+    const hasNames = members.some((member) => ids(group).includes(member.id) && isNamed(member));
+    const which = hasNames ? `: ${namesByIdOf(members)(ids(group))}` : '';
+    return {
+      code: 'address-unreachable',
+      members: ids(group),
+      message: `${group.length} members advertise the same address, ${group[0].address}${which}`,
+      fix: 'set advertise (ISOGOSSIP_ADVERTISE) to an address of each member alone, or leave it unset',
+    };
+  });
 }
 
-function unreachableAddresses({ reports, paths }: Examination, explained: Set<string>): Finding[] {
+function unreachableAddresses({ members, reports, paths }: Examination, explained: Set<string>): Finding[] {
   const others = paths.filter(({ from, to }) => from !== to);
   const tested = new Set(others.map(({ to }) => to));
   const reached = new Set(others.filter(works).map(({ to }) => to));
@@ -101,7 +106,7 @@ function unreachableAddresses({ reports, paths }: Examination, explained: Set<st
   return groupBy(all, ({ address }) => address).map(([{ id, address }]) => ({
     code: 'address-unreachable',
     members: [id],
-    message: `member ${id} advertises ${address}, but other members cannot reach it there`,
+    message: `member ${namesByIdOf(members)([id])} advertises ${address}, but other members cannot reach it there`,
     fix: 'set advertise (ISOGOSSIP_ADVERTISE) to an address that the others can reach, or open that port',
   }));
 }
@@ -123,12 +128,14 @@ function blockedPaths(protocol: 'tcp' | 'udp', facts: Examination, explained: Se
   return groups.map((receivers) => {
     const members = receivers.map(([{ to }]) => to);
     const from = sendersOf(receivers.flat());
-    const where =
-      isEverywhere && members.length > 1 ? 'between all members' : `from ${names(from)} to ${names(members)}`;
+    const path = (list: Names) =>
+      isEverywhere && members.length > 1 ? 'between all members' : `from ${list(from)} to ${list(members)}`;
+    // A firewall knows only addresses.
+    const [where, rule] = [path(names), path(addressesOf([...facts.members, ...facts.reports]))];
     const [code, message, fix] =
       protocol === 'tcp'
-        ? (['tcp-blocked', `TCP connections ${where} fail`, `allow TCP ${where}`] as const)
-        : (['udp-blocked', `UDP packets ${where} are lost`, `allow UDP ${where}, or set tcpOnly`] as const);
+        ? (['tcp-blocked', `TCP connections ${where} fail`, `allow TCP ${rule}`] as const)
+        : (['udp-blocked', `UDP packets ${where} are lost`, `allow UDP ${rule}, or set tcpOnly`] as const);
     return { code, members, from, message, fix };
   });
 }
@@ -183,17 +190,17 @@ function lostLargePackets({ paths }: Examination, names: Names): Finding[] {
   });
 }
 
-function clocks({ reports }: Examination): Finding[] {
+function clocks({ reports }: Examination, names: Names): Finding[] {
   // Of the two middle clocks, the one that is closer to the caller's counts as right.
   const sorted = [...reports].sort((a, b) => a.aheadMs - b.aheadMs);
   const [low, high] = [sorted[(sorted.length - 1) >> 1], sorted[sorted.length >> 1]];
   if (!low || !high) return [];
   const middle = Math.abs(low.aheadMs) <= Math.abs(high.aheadMs) ? low : high;
-  return reports.flatMap(({ id, address, aheadMs, uncertaintyMs }): Finding[] => {
+  return reports.flatMap(({ id, aheadMs, uncertaintyMs }): Finding[] => {
     const skewMs = aheadMs - middle.aheadMs;
     if (Math.abs(skewMs) <= SKEW_MS + uncertaintyMs + middle.uncertaintyMs) return [];
     const how = `${Math.round(Math.abs(skewMs) / 1000)} s ${skewMs > 0 ? 'ahead of' : 'behind'}`;
-    const message = `the clock of ${address} is ${how} the other members' clocks`;
+    const message = `the clock of ${names([id])} is ${how} the other members' clocks`;
     return [{ code: 'clock-skew', members: [id], message, fix: 'synchronize its host with NTP' }];
   });
 }
@@ -214,13 +221,13 @@ function keys({ reports, unanswered }: Examination, names: Names): Finding[] {
   return members.length > 0 ? [{ code: 'keys-differ', members, message, fix }, ...findings] : findings;
 }
 
-function notJoined({ reports }: Examination, explained: Set<string>): Finding[] {
+function notJoined({ reports }: Examination, explained: Set<string>, names: Names): Finding[] {
   return reports
     .filter(({ id, health }) => health.status === 'connecting' && !explained.has(id))
-    .map(({ id, address, health }) => ({
+    .map(({ id, health }) => ({
       code: 'not-joined',
       members: [id],
-      message: `${address} has not joined the cluster: ${health.reasons[0]}`,
+      message: `${names([id])} has not joined the cluster: ${health.reasons[0]}`,
       fix: 'check its join addresses, key and cluster name',
     }));
 }
@@ -261,9 +268,9 @@ function quorums({ reports, unanswered }: Examination, names: Names): Finding[] 
       const lost = voters.filter((voter) => !running.has(voter));
       if (2 * lost.length >= voters.length) {
         const repair = automatic ? `run "${recoverCommand(name)}"` : 'call recoverQuorum() with a new voter list';
-        const message = `${label} has lost its majority; missing voters: ${names(lost)}`;
         const fix = `bring them back; if they are stopped for good, ${repair}`;
         const members = lost.map((voter) => unanswered.find(({ address }) => address === voter)?.id ?? voter);
+        const message = `${label} has lost its majority; missing voters: ${names(members)}`;
         return [{ code: 'quorum-lost', quorum: name, members, message, fix }];
       }
     }
@@ -297,7 +304,7 @@ export function deadReplicaNotes(facts: Examination): string[] {
   return counted.slice(0, 10).map((id) => `a dead replica ${effect} "isogossip forget ${id}"`);
 }
 
-function absent(facts: Examination, explained: Set<string>): Finding[] {
+function absent(facts: Examination, explained: Set<string>, names: Names): Finding[] {
   const { reports, unanswered, members, paths } = facts;
   const counted = countedByStores(facts);
   const taken = new Set(reports.map(({ address }) => address));
@@ -307,11 +314,11 @@ function absent(facts: Examination, explained: Set<string>): Finding[] {
     if (reason === 'dead' && !replacesDead(facts) && (counted.has(id) || !taken.has(address))) {
       const effect = counted.has(id) ? ', and still counts toward store majorities' : '';
       const fix = `restart it or repair its network; if it is stopped for good, run "isogossip forget ${id}"`;
-      return [{ code: 'member-dead', members: [id], message: `${address} is dead${effect}`, fix }];
+      return [{ code: 'member-dead', members: [id], message: `${names([id])} is dead${effect}`, fix }];
     }
     if ((reason !== 'no-response' && reason !== 'refused') || blocked.has(id) || explained.has(id)) return [];
     const fix = 'check that its process runs, and that its event loop is not stalled';
-    return [{ code: 'no-response', members: [id], message: `${address} does not respond: ${message}`, fix }];
+    return [{ code: 'no-response', members: [id], message: `${names([id])} does not respond: ${message}`, fix }];
   });
 }
 

@@ -98,6 +98,24 @@ export async function examine(session: AdminSession): Promise<Examination> {
   };
 }
 
+/**
+ * Adds the tags and metadata of the members. They make a table large, so the examination must not depend on them:
+ * where large packets are lost, the members keep their addresses as names.
+ */
+export async function withNames(session: AdminSession, facts: Examination): Promise<Examination> {
+  const known = new Map((await session.namedMembersAt()).map((member) => [member.id, member]));
+  if (known.size === 0) return facts;
+  const strangers = facts.reports.filter(({ id }) => !known.has(id));
+  const views = groupBy(strangers, ({ view }) => view).slice(0, VIEWS_MAX);
+  for (const member of (await Promise.all(views.map(([one]) => session.namedMembersAt(one)))).flat())
+    if (!known.has(member.id)) known.set(member.id, member);
+  const members = facts.members.map((member) => {
+    const { tags, metadata } = known.get(member.id) ?? member;
+    return { ...member, tags, metadata };
+  });
+  return { ...facts, members };
+}
+
 /** Repeats the tests that have passed with large packets. @returns the outcomes by the id of the member that tested. */
 async function probeLarge(
   session: AdminSession,

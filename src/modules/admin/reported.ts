@@ -8,7 +8,8 @@ import type { HealthReason } from '../../base/health-reason.js';
 import { healthReasonOfOldMember } from '../../base/released-texts.js';
 import type { Report } from './calls.js';
 import type { Examination } from './diagnose.js';
-import { type Group, groupBy, type Names, namesOf } from './status.js';
+import { type Names, namesOf } from './names.js';
+import { type Group, groupBy } from './status.js';
 import { mergeJournals, seconds } from './timeline.js';
 import type { Finding, TimelineEvent } from './types.js';
 
@@ -89,8 +90,10 @@ const SYMPTOMS: { readonly [Code in Finding['code']]?: readonly (HealthReason['k
  * @param nowMs - Unix milliseconds.
  */
 export function addReported(found: readonly Finding[], examinations: Group<Examination>, nowMs: number): Finding[] {
-  const members = examinations.flatMap((facts) => [...facts.members, ...facts.reports]);
-  const names = namesOf(members);
+  const names = namesOf(
+    examinations.flatMap(({ members }) => members),
+    examinations.flatMap(({ reports }) => reports),
+  );
   const notes = [...journalNotes(examinations, nowMs, names), ...healthNotes(examinations, names)];
   const findings = [...found];
   const details = new Map<Finding, string[]>();
@@ -118,7 +121,7 @@ export function addReported(found: readonly Finding[], examinations: Group<Exami
 
 /** What {@link addReported} leaves out of its findings: advice, and warnings that a visitor may have caused. */
 export function harmlessNotes(facts: Examination, findings: readonly Finding[]): string[] {
-  const notes = healthNotes([facts], namesOf(facts.reports)).filter(({ isHarmless }) => isHarmless);
+  const notes = healthNotes([facts], namesOf(facts.members, facts.reports)).filter(({ isHarmless }) => isHarmless);
   return notes.filter((note) => !findings.some((finding) => explains(finding, note))).map(({ text }) => text);
 }
 
@@ -199,7 +202,7 @@ function healthNotes(examinations: Group<Examination>, names: Names): Note[] {
 
 function journalNotes(examinations: Group<Examination>, nowMs: number, names: Names): Note[] {
   const latest = new Map(examinations.flatMap(({ journals }) => journals).map((one) => [one.member.id, one]));
-  const running = new Set(examinations.flatMap(({ reports }) => reports.map(({ id }) => id)));
+  const running = new Map(examinations.flatMap(({ reports }) => reports).map(({ id, address }) => [id, address]));
   // If the reporting member stalled, the fault is its own.
   const events = mergeJournals([...latest.values()], []).filter(
     ({ atMs, member, byStalledMs, stalledMs }) =>
@@ -228,7 +231,7 @@ function journalNotes(examinations: Group<Examination>, nowMs: number, names: Na
     }
     // On the relay, the other cause of a false death is a failure of the backend, which `health()` reports while it
     // lasts.
-    if (names(members).startsWith('relay:')) return notes;
+    if (running.get(String(all[0].member))?.startsWith('relay:')) return notes;
     if (deaths.length > 0)
       add('member-flapping', false, `${names(members)} runs, but was declared dead ${times(deaths)}`);
     else if (suspicions.length >= SUSPICIONS_MIN)

@@ -92,6 +92,13 @@ export class AdminSession {
     return readTable((args) => this.sendRequest(member, 'members', args), true);
   }
 
+  /** The same with tags and metadata, by default from the entry. It makes one attempt, and is empty if that fails. */
+  namedMembersAt(member: MemberRef = this.#entry as Entry): Promise<MemberInfo[]> {
+    const route = this.#routes.get(member.id) ?? this.#byEntry(member);
+    const page = (args: object) => route({ op: 'members', args: { ...args, serversOnly: true } }, this.timeoutMs);
+    return readTable(page, false).catch(() => []);
+  }
+
   /** Sends a call that is safe to repeat. */
   async sendRequest<Name extends Op>(
     member: MemberRef,

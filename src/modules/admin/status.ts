@@ -1,6 +1,6 @@
 /** Combines the reports of all members into the status of the cluster. */
 import type { QuorumReport, Report, StoreReport } from './calls.js';
-import type { CallStatus, ClusterReport, MemberRef, QuorumStatus, StoreStatus, Unanswered } from './types.js';
+import type { CallStatus, ClusterReport, QuorumStatus, StoreStatus, Unanswered } from './types.js';
 
 export function summarize(reports: readonly Report[], unanswered: readonly Unanswered[]): ClusterReport {
   const stores = reports.flatMap((report) => report.stores);
@@ -33,17 +33,6 @@ export function groupBy<T>(items: Iterable<T>, keyOf: (item: T) => string): Grou
     if (!groups.get(key)?.push(item)) groups.set(key, [item]);
   }
   return [...groups.values()].sort((a, b) => b.length - a.length);
-}
-
-/** Lists members by address. */
-export type Names = (ids: readonly string[]) => string;
-
-export function namesOf(members: readonly MemberRef[]): Names {
-  const addresses = new Map(members.map(({ id, address }) => [id, address]));
-  return (ids) => {
-    const all = [...new Set(ids.map((id) => addresses.get(id) ?? id))];
-    return all.slice(0, 5).join(', ') + (all.length > 5 ? ` and ${all.length - 5} more` : '');
-  };
 }
 
 /** The name of a quorum in a sentence. */

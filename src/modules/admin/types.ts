@@ -162,7 +162,7 @@ export interface Diagnosis {
   readonly checked: number;
   /**
    * What needs no repair: advice, input of a visitor that was dropped or made a gateway's callback throw, requests
-   * that mostly fail, and dead members of a cluster with a backend.
+   * that mostly fail, workers that callers avoid, and dead members of a cluster with a backend.
    */
   readonly notes?: readonly string[];
   readonly unanswered: readonly Unanswered[];

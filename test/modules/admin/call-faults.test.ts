@@ -47,7 +47,7 @@ test('the tenth miss names the caller and the tags', async () => {
     {
       code: 'role-unserved',
       members: [api.id],
-      message: `the last ten calls of "api-1" (${api.address}) to the role "worker" found no member, most recently for request "price"; the live servers have the tags "workers", "api"`,
+      message: `the last ten calls of "api-1" (${api.address}, tag "api") to the role "worker" found no member, most recently for request "price"; the live servers have the tags "workers", "api"`,
       fix: expect.stringContaining('correct the tag'),
     },
   ]);
@@ -100,7 +100,9 @@ test('a request that visitors make fail is only a note', async () => {
   await repeat(2, () => group.requestAny(price, 1));
   expect(await doctor()).toMatchObject({
     findings: [],
-    notes: [`request "price" failed in 10 of the last 12 calls of "api-1" (${api.address}), mostly with RequestError`],
+    notes: [
+      `request "price" failed in 10 of the last 12 calls of "api-1" (${api.address}, tag "api"), mostly with RequestError`,
+    ],
   });
   expect(api.health().reasons).toEqual([]);
 });

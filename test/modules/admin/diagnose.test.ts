@@ -184,6 +184,57 @@ test('tests few paths among 1,000 members, and all doubted ones', () => {
   expect(targets.get('m0')).toContain('m999');
 });
 
+describe("a member's name and tags", () => {
+  const stalls = { c: [{ type: 'stalled', atMs: -1000, ms: 2000 }] } satisfies Faults['journals'];
+  const deaths = {
+    a: [{ type: 'dead', id: 'c', address: 'c:1', atMs: -9000, incarnation: '1' }],
+  } as Faults['journals'];
+  const health = (status: string, ...reasons: string[]) => ({ c: { health: { status, ready: true, reasons } } });
+  function doctor(faults: Faults, own: Partial<MemberInfo> = { tags: ['worker'], metadata: { name: 'Cleo' } }) {
+    const plain = facts(faults);
+    const named = { ...plain, members: plain.members.map((one) => (one.id === 'c' ? { ...one, ...own } : one)) };
+    return addReported(diagnose(named), [named], 0);
+  }
+
+  test.each<[string, Faults]>([
+    ['udp-blocked', { path: (_, to) => to === 'c' && { udp: 'failed' } }],
+    ['tcp-blocked', { path: (from, to) => from === 'a' && to === 'c' && { tcp: 'failed' } }],
+    ['large-packets-lost', { path: (_, to) => to === 'c' && LOST }],
+    ['address-unreachable', { path: (_, to) => to === 'c' && CUT }],
+    ['address-unreachable', { reports: { b: { address: 'c:1' } } }],
+    ['clock-skew', { reports: { c: { aheadMs: 9000 } } }],
+    ['views-differ', { reports: { c: { view: 'own' } }, views: { own: ['c'] } }],
+    ['keys-differ', { away: { c: 'wrong-key' } }],
+    ['versions-differ', { reports: { c: { version: '2' } } }],
+    ['quorum-lost', { away: { b: 'dead', c: 'dead' }, reports: { a: election({ voters: ['a:1', 'b:1', 'c:1'] }) } }],
+    ['gateway-open', { reports: { c: { gateway: { connections: 0, leaves: 0, clients: 0, exposeSet: false } } } }],
+    ['not-joined', { reports: health('connecting', 'no seed') }],
+    ['no-response', { away: { c: 'no-response' } }],
+    ['member-dead', { away: { c: 'dead' } }],
+    ['event-loop-stalled', { journals: stalls }],
+    ['member-flapping', { journals: deaths }],
+    ['health-warning', { reports: health('connected', 'the moon is full') }],
+  ])('are in the message of %s, and nowhere else', (code, faults) => {
+    const [named, plain] = [doctor(faults), doctor(faults, {})];
+    const messages = named.filter((one) => one.code === code).map(({ message }) => message);
+    expect(messages.join()).toMatch(/"Cleo" \(c(:1)?, tag "worker"\)/);
+    expect(named).toEqual(plain.map((one) => ({ ...one, message: expect.any(String) })));
+  });
+
+  test.each<[Partial<MemberInfo>, string]>([
+    [{ metadata: { name: 'Cleo' }, tags: ['isogossip.server'] }, '"Cleo" (c:1)'],
+    [{ metadata: { name: 7 }, tags: ['a', 'b'] }, 'c:1 (tags "a", "b")'],
+    [{ metadata: { name: '' }, tags: [...'abcde'] }, 'c:1 (tags "a", "b", "c" and 2 more)'],
+    [{ metadata: { name: `"\n${'x'.repeat(999)}` } }, `"\\"\\n${'x'.repeat(77)}…" (c:1)`],
+  ])('are quoted, shortened and counted: %#', (own, text) => {
+    expect(doctor({ away: { c: 'dead' } }, own)).toMatchObject([{ message: `${text} is dead` }]);
+  });
+
+  test('do not make a member on the relay count as flapping', () => {
+    expect(doctor({ journals: deaths, reports: { c: { address: 'relay:c' } } })).toEqual([]);
+  });
+});
+
 describe('what members already know', () => {
   const warns = (...reasons: string[]): Partial<Report> => ({ health: { status: 'connected', ready: true, reasons } });
   const stall = (atMs: number): JournalEntry => ({ type: 'stalled', atMs, ms: 2000 });
