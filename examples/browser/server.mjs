@@ -6,6 +6,7 @@ import { build } from 'esbuild';
 import { defineMessage, defineRequest } from 'isogossip';
 import { deflate } from 'isogossip/compressor/deflate';
 import { startServer } from 'isogossip/server';
+import { withShutdown } from '../common/shutdown.mjs';
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
 const { outputFiles } = await build({
@@ -27,11 +28,11 @@ const files = {
   '/bundled/': ['text/html', () => readFile(here('bundled/index.html'))],
   '/bundled/app.js': ['text/javascript', () => outputFiles[0].contents],
 };
-const http = createServer(async ({ url }, response) => {
+async function servePage({ url }, response) {
   const [type, read] = files[url] ?? [];
   response.writeHead(read ? 200 : 404, { 'content-type': type ?? 'text/plain' });
   response.end(read ? await read() : 'not found: try /client/, /plain/ or /bundled/\n');
-});
+}
 
 // Maps tickets to users. These are public, so replace them with your own sessions.
 const users = new Map([
@@ -62,8 +63,8 @@ cluster.on('joined', ({ member }) => console.log(`${member.metadata.name} is her
 cluster.on('left', ({ member }) => console.log(`${member.metadata.name} has left`));
 cluster.handle(title, () => 'the server');
 
+const http = createServer(withShutdown(server, servePage));
 server.attach(http);
 http.listen(Number(process.env.PORT ?? 8080), '127.0.0.1', () => {
   for (const page of ['client', 'plain', 'bundled']) console.log(`http://127.0.0.1:${http.address().port}/${page}/`);
 });
-for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => server.close().then(() => http.close()));

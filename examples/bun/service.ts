@@ -12,13 +12,31 @@ const server = await startServer({
 });
 server.cluster.handle(echo, ({ data }) => `Bun ${Bun.version} received ${JSON.stringify(data)}`);
 
+let isStopping = false;
+let isRefusing = false;
 const http = Bun.serve({
   hostname: '127.0.0.1',
   port: Number(process.env.PORT ?? 3000),
   websocket: server.websocket,
-  fetch: (request, bun) =>
-    new URL(request.url).pathname.startsWith('/gossip') ? server.fetch(request, bun) : new Response('your page\n'),
+  fetch(request, bun) {
+    if (new URL(request.url).pathname.startsWith('/gossip')) return server.fetch(request, bun);
+    const headers = new Headers(isStopping ? { connection: 'close' } : {});
+    return isRefusing ? new Response(null, { status: 503, headers }) : new Response('your page\n', { headers });
+  },
 });
 console.log(server.cluster.address);
 
-for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => server.close().then(() => http.stop()));
+// Open requests finish first, because the member's calls fail once it leaves. It takes 27 s at most.
+async function stop(pauseMs = 0) {
+  if (isStopping) return;
+  isStopping = true;
+  void server.gateway.close(); // fails /gossip/ready, and moves the browsers meanwhile
+  await Bun.sleep(pauseMs); // until the load balancer has noticed
+  isRefusing = true;
+  const deadline = performance.now() + 5000;
+  while (http.pendingRequests > 0 && performance.now() < deadline) await Bun.sleep(50);
+  await server.close({ timeoutMs: 10_000 });
+  process.exit();
+}
+process.on('SIGTERM', () => stop(5000));
+process.on('SIGINT', () => stop());

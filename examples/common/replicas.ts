@@ -28,6 +28,7 @@ export async function runReplicas(start: () => Promise<{ server: Server; page: R
   });
   console.log(`Open http://${HOST}:${process.env.PORT}/ (process ${process.pid})`);
 
+  // The page is static, so no HTTP request needs the member.
   // `close` moves the browsers to another replica. `disconnect` means that the first process has ended.
   const stop = () => server.close().then(() => process.exit());
   for (const event of ['SIGINT', 'SIGTERM', 'disconnect']) process.on(event, stop);
@@ -63,6 +64,6 @@ function supervise(): void {
     });
   }
 
-  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, stop);
+  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, stop);
   for (const port of PORTS) run(port);
 }

@@ -4,6 +4,7 @@ import process from 'node:process';
 import { defineMessage, defineRequest } from 'isogossip';
 import { deflate } from 'isogossip/compressor/deflate';
 import { startServer } from 'isogossip/server';
+import { withShutdown } from '../common/shutdown.mjs';
 
 const echo = defineRequest('echo');
 const server = await startServer({
@@ -15,8 +16,6 @@ const server = await startServer({
 server.cluster.handle(echo, ({ data }) => `Deno ${Deno.version.deno} received ${JSON.stringify(data)}`);
 
 // Not Deno.serve, whose WebSockets have no size limit.
-const http = createServer((_request, response) => response.end('your page\n'));
+const http = createServer(withShutdown(server, (_request, response) => response.end('your page\n')));
 server.attach(http);
 http.listen(Number(process.env.PORT ?? 3000), '127.0.0.1', () => console.log(server.cluster.address));
-
-for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => server.close().then(() => http.close()));

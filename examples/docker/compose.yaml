@@ -13,8 +13,8 @@ services:
       ISOGOSSIP_KEY_FILE: /run/secrets/cluster-key
     secrets:
       - cluster-key
-    # Longer than the 25 s that a leaving member waits for work in flight.
-    stop_grace_period: 30s
+    # Longer than the shutdown: 5 s for the load balancer, 5 s for open requests, and 32 s at most for leave().
+    stop_grace_period: 45s
 
 secrets:
   cluster-key:

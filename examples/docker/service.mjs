@@ -5,6 +5,7 @@ import { defineRequest } from 'isogossip';
 import { createElection } from 'isogossip/election';
 import { createRing } from 'isogossip/ring';
 import { startServer } from 'isogossip/server';
+import { withShutdown } from './shutdown.mjs';
 
 const { PORT = '8080', REPORT_CRON = '* * * * *', SWEEP_MS = '10000' } = process.env;
 const { AUTO_RECOVER, STATE_DIRECTORY, VOTERS } = process.env;
@@ -49,28 +50,17 @@ async function respond(path) {
   return path === '/' ? [200, { replicas: ring.size }] : [404, { error: 'not found' }];
 }
 
-const inFlight = new Set();
-const http = createServer(({ url = '/' }, response) => {
-  const work = respond(url)
-    .catch((error) => {
-      log('error', { url, error: error.message });
-      return [503, { error: error.code }];
-    })
-    .then(([status, body]) => {
-      response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
-      inFlight.delete(work);
-    });
-  inFlight.add(work);
-});
+async function routes({ url = '/' }, response) {
+  const [status, body] = await respond(url).catch((error) => {
+    log('error', { url, error: error.message });
+    return [503, { error: error.code }];
+  });
+  response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
+}
+// Open requests finish first, because they need the ring. The replica then hands over keys, leadership and votes.
+const http = createServer(withShutdown(server, routes, { leaveMs: 25_000 }));
 server.attach(http); // adds /gossip/ready and /gossip/live
 http.listen(Number(PORT));
-
-async function stop() {
-  await Promise.all(inFlight); // they still need the ring
-  await server.close(); // hands over keys, leadership and votes
-  process.exit(0);
-}
-for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, stop); // Fly.io and PM2 send SIGINT
 
 // Replicas with stable addresses, as in a StatefulSet, can also hold an election among voters that you list.
 if (VOTERS) {

@@ -37,8 +37,9 @@ spec:
       labels:
         app: shop
     spec:
-      # Longer than preStop (5 s), the HTTP requests in flight, and the 29 s that leave() may take.
-      terminationGracePeriodSeconds: 45
+      # Longer than preStop (5 s) and the shutdown:
+      # 5 s for the load balancer, 5 s for open requests, and 32 s at most for leave().
+      terminationGracePeriodSeconds: 50
       containers:
         - name: shop
           image: registry.example/shop:1

@@ -38,8 +38,9 @@ spec:
       labels:
         app: shop
     spec:
-      # Longer than preStop (5 s) plus the 25 s that a leaving member waits for work in flight.
-      terminationGracePeriodSeconds: 40
+      # Longer than preStop (5 s) and the shutdown:
+      # 5 s for the load balancer, 5 s for open requests, and 32 s at most for leave().
+      terminationGracePeriodSeconds: 50
       containers:
         - name: shop
           image: registry.example/shop:1

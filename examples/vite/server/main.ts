@@ -1,7 +1,9 @@
+import { createServer } from 'node:http';
 import express from 'express';
 import { startServer } from 'isogossip/server';
 import { chat, greet, moved, roll } from '../messages.ts';
 import { loginRoutes, readToken } from './login.ts';
+import { withShutdown } from './shutdown.mjs';
 
 const server = await startServer({
   bind: process.env.ISOGOSSIP_BIND ?? '127.0.0.1:7946', // where the services join
@@ -12,6 +14,5 @@ const server = await startServer({
 const app = express();
 app.use('/session', loginRoutes);
 app.use(express.static('dist')); // the output of vite build
-server.attach(app.listen(Number(process.env.PORT ?? 3000), process.env.HOST ?? '127.0.0.1'));
-
-for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, () => server.close().then(() => process.exit()));
+const http = createServer(withShutdown(server, app, { noticeMs: Number(process.env.NOTICE_MS ?? 5000) }));
+server.attach(http.listen(Number(process.env.PORT ?? 3000), process.env.HOST ?? '127.0.0.1'));

@@ -14,7 +14,7 @@ import type { Service } from 'kubernetes-types/core/v1';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { VARIABLES as SERVER_VARIABLES } from '../../../src/server/environment.node.js';
-import { ROOT } from '../../support/io/docs.js';
+import { blocksOf, ROOT } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
 import { endAll, Program } from '../../support/io/program.js';
 import { ts } from '../../support/typescript.js';
@@ -28,6 +28,13 @@ const VARIABLES = [...textOf(SERVICE).matchAll(/const \{(.*)\} = process\.env/g)
   .concat(Object.values(SERVER_VARIABLES));
 /** Without these, a replica listens on loopback, stays alone or fails to start. */
 const REQUIRED = ['ISOGOSSIP_BIND', 'ISOGOSSIP_JOIN', 'ISOGOSSIP_REPLICAS', 'ISOGOSSIP_KEY_FILE'];
+
+const RECIPE = blocksOf('docs/operate/production.md').find(({ file }) => file === 'shutdown.mjs')?.code ?? '';
+/** The seconds of a time that the service passes to the recipe, or of its default. */
+const secondsOf = (name: string) =>
+  Number(new RegExp(`${name}(?::| =) ([\\d_]+)`).exec(textOf(SERVICE) + RECIPE)?.[1]?.replaceAll('_', '')) / 1000;
+/** `leave()` can exceed its timeout by 7 s. */
+const SHUTDOWN_S = secondsOf('noticeMs') + secondsOf('requestsMs') + secondsOf('leaveMs') + 7;
 
 function expectVariables(names: unknown[]): void {
   expect(VARIABLES).toEqual(expect.arrayContaining(names));
@@ -93,7 +100,7 @@ describe.each(manifests)('the manifest of a $name', ({ objects }) => {
     expect(container?.readinessProbe?.httpGet?.path).toBe('/gossip/ready');
     expect(container?.livenessProbe?.httpGet?.path).toBe('/gossip/live');
     expect(pod?.terminationGracePeriodSeconds).toBeGreaterThan(
-      26 + (container?.lifecycle?.preStop?.sleep?.seconds ?? 0),
+      SHUTDOWN_S + (container?.lifecycle?.preStop?.sleep?.seconds ?? 0),
     );
   });
 });
@@ -104,6 +111,23 @@ test('compose.yaml gives the service what it reads', () => {
   expect(services.shop.secrets).toEqual(Object.keys(secrets));
   expect(services.shop.environment.ISOGOSSIP_KEY_FILE).toBe(`/run/secrets/${services.shop.secrets[0]}`);
   expect(services.shop.environment.ISOGOSSIP_JOIN).toBe('shop:7946');
+});
+
+test('the shutdown fits the grace periods of Compose and systemd', () => {
+  const compose = parse(textOf('examples/docker/compose.yaml')).services.shop.stop_grace_period;
+  const systemd = /^TimeoutStopSec=(\d+)$/m.exec(textOf('examples/systemd/shop.service'))?.[1];
+  for (const grace of [compose, systemd]) expect(Number.parseInt(grace, 10)).toBeGreaterThan(SHUTDOWN_S);
+  expect(textOf('docs/operate/production.md')).toContain(`takes ${SHUTDOWN_S} s at most`);
+});
+
+test.each(['common', 'docker', 'sveltekit', 'vite/server'])("examples/%s has the manual's shutdown", (folder) => {
+  expect(textOf(`examples/${folder}/shutdown.mjs`)).toBe(RECIPE);
+});
+
+test('the image has the files that the service imports', () => {
+  const copied = /^COPY (service\.mjs.*) \.\/$/m.exec(textOf('examples/docker/Dockerfile'))?.[1]?.split(' ');
+  const imported = [...textOf(SERVICE).matchAll(/from '\.\/(.*)'/g)].map(([, name]) => name);
+  expect(copied).toEqual(['service.mjs', ...imported]);
 });
 
 test('npm pack leaves out the key of the Compose recipe', { timeout: 60_000 }, async () => {

@@ -1,6 +1,7 @@
 /** `attach` beside an application's own routes, real WebSocket plug-ins and HTTP/2, on each runtime. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { request as httpRequest } from 'node:http';
 import { connect as connectHttp2 } from 'node:http2';
 import { request as httpsRequest } from 'node:https';
@@ -10,6 +11,8 @@ import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vi
 import { WebSocket } from 'ws';
 import { connect, defineRequest } from '../../../src/client/index.js';
 import { install } from '../../../tools/packages.mjs';
+import { blocksOf, textOf } from '../../support/io/docs.js';
+import { freePort } from '../../support/io/free-port.js';
 import { endAll, Program } from '../../support/io/program.js';
 import { createProject, type Project } from './project.js';
 
@@ -120,4 +123,42 @@ test.each([
   expect(await others()).toEqual(before);
   expect(await send(`${origin}/gossip`, HANDSHAKE)).toBe(gatewayBefore);
   expect(await send(`${origin}/gossip/ready`)).toMatch(/^503 /);
+});
+
+const PAGE = 'docs/integrations/node-servers.md';
+const linesOf = (name: string) => new RegExp(`^\\| ${name}.* \\| \`(.*)\` \\|$`, 'm').exec(textOf(PAGE))?.[1] ?? '';
+const WITH_SHUTDOWN = {
+  Express: `import express from 'express';
+    const app = express().get('/', async (_, response) => response.send(await route()));
+    ${blocksOf(PAGE)[0]?.code.trim().split('\n').at(-1)}`,
+  Fastify: `import Fastify from 'fastify';
+    ${linesOf('Fastify').replace('await app.listen', "app.get('/', route); $&")}`,
+  Hono: `import { getRequestListener } from '@hono/node-server';
+    import { Hono } from 'hono';
+    const app = new Hono().get('/', async (c) => c.text(await route()));
+    ${linesOf('Hono')}`,
+};
+
+test.each(Object.entries(WITH_SHUTDOWN))('%s finishes a request before the member leaves', async (_, lines) => {
+  const port = await freePort();
+  await project.saveGuide('docs/operate/production.md');
+  const code = `import { createServer } from 'node:http';
+    import { setTimeout as sleep } from 'node:timers/promises';
+    import { startServer } from 'isogossip/server';
+    import { withShutdown } from './shutdown.mjs';
+    const server = await startServer();
+    async function route() {
+      console.log('open');
+      while (!server.gateway.isClosing()) await sleep(10);
+      await sleep(500);
+      return server.cluster.status;
+    }
+    ${lines.replace('port: 3000', `port: ${port}, host: '127.0.0.1'`).replace('(3000)', `(${port}, '127.0.0.1')`)}`;
+  await writeFile(join(project.folder, 'with-shutdown.js'), code);
+  const program = new Program(process.execPath, ['with-shutdown.js'], {}, project.folder);
+  await expect.poll(() => send(`http://127.0.0.1:${port}/gossip/ready`), { timeout: 15_000 }).toMatch(/^200/);
+  const response = send(`http://127.0.0.1:${port}/`);
+  await program.prints(/open/);
+  program.kill('SIGINT');
+  expect([await response, await program.ended]).toEqual(['200 connected', 0]);
 });

@@ -49,8 +49,11 @@ const GIVEN = `
     var sessions: { find(cookie: string | undefined): Promise<{ id: string; tenant: string } | undefined> };
     var createGateway: typeof gateways.createGateway;
     var webSocketListener: typeof listeners.webSocketListener;
-    var Bun: { serve(options: object): { stop(): unknown } };
-    var Deno: { serve(options: object, handler: (request: Request) => Response): { shutdown(): unknown }; exit(): never };
+    var Bun: { serve(options: object): { pendingRequests: number } };
+    var Deno: {
+      serve(options: object, handler: (request: Request, info: { completed: Promise<void> }) => Response | Promise<Response>): unknown;
+      exit(): never;
+    };
   }`;
 
 /** One file for each block that names a file. The other blocks of a section share one. */
@@ -76,7 +79,11 @@ function programs(): Map<string, { code: string; title: string }> {
 }
 
 const files = programs();
-const given = new Map([[`${ROOT}dist.docs/given.d.ts`, GIVEN]]);
+const given = new Map([
+  [`${ROOT}dist.docs/given.d.ts`, GIVEN],
+  // Other pages import this recipe.
+  [`${ROOT}dist.docs/shutdown.mjs`, files.get(`${ROOT}dist.docs/docs-operate/shutdown.mjs`)?.code ?? ''],
+]);
 const ours = readdirSync(`${ROOT}test/system/types`)
   .filter((name) => name.endsWith('.test-d.ts'))
   .map((name) => `${ROOT}test/system/types/${name}`);
