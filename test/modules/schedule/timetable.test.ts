@@ -49,3 +49,23 @@ test.each([
 ])('accepts "%s" as 0.2.0 did (warning: %s)', (expression, warns) => {
   expect(new Timetable(expression, 'UTC', 0).warning !== undefined).toBe(warns);
 });
+
+test.each([
+  ['BST', 'Asia/Dhaka'],
+  ['bst', 'Asia/Dhaka'],
+  ['Ast', 'America/Anchorage'],
+  ['PST', 'America/Los_Angeles'],
+])('the abbreviation %s warns that it means %s', (zone, meant) => {
+  const timetable = new Timetable('0 9 1 7 *', zone, 0);
+  expect(timetable.warning).toContain(`"${zone}", which means ${meant} here`);
+  expect(timetable.after(0)).toBe(new Timetable('0 9 1 7 *', meant, 0).after(0));
+});
+
+test.each(['UTC', 'utc', 'GMT', 'CET', 'cet', 'EST', 'MST', 'HST', 'PRC', 'GB', 'EST5EDT', 'Europe/London'])(
+  'the IANA name %s causes no warning',
+  (zone) => expect(new Timetable('@daily', zone, 0).warning).toBeUndefined(),
+);
+
+test('an abbreviation does not hide the warning about an expression', () => {
+  expect(new Timetable('0 * /2 * * *', 'BST', 0).warning).toMatch(/Asia\/Dhaka.*has a space before/);
+});
