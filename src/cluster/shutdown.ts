@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../base/clock.js';
 import { sleep } from '../base/deadline.js';
+import { GossipError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import type { RunningHandlers } from '../base/running-handlers.js';
 
@@ -18,6 +19,11 @@ const MISSING_MS = 500;
 /** The time for callbacks and modules after a long drain, and for a slow database write. Source: guesses. */
 const CLOSE_MS = 3000;
 const SAVE_MS = 2500;
+
+/** The error of the member's own calls that are still open at the end of `leave()`, which does not wait for them. */
+export function leftDuringCall(): GossipError {
+  return new GossipError('ERR_CLOSED', 'this member is closed: it left while the call was open');
+}
 
 /** The deadlines of the drain, in milliseconds after its start. */
 export interface DrainTimes {

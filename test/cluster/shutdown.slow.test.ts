@@ -7,6 +7,7 @@ import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { followGoLeader } from '../../src/modules/election/go.js';
 import { createElection } from '../../src/modules/election/index.js';
+import { createGroup } from '../../src/modules/group/index.js';
 import { createLocks } from '../../src/modules/lock/index.js';
 import { createQuorum } from '../../src/modules/quorum/index.js';
 import { createRing } from '../../src/modules/ring/index.js';
@@ -16,7 +17,7 @@ import { Jobs } from '../../src/server/jobs.js';
 import { Reloads } from '../../src/server/reloads.js';
 import { createTestCluster } from '../../src/testing/index.js';
 import { pass, withBackend } from '../backend/world.js';
-import { recorder } from '../support/cluster-harness.js';
+import { code, recorder } from '../support/cluster-harness.js';
 
 const world = withBackend();
 // Stores load it on demand, which takes real time.
@@ -519,6 +520,21 @@ describe('deadlines', () => {
     await begin('message', never);
     expect(await leave(0)).toEqual(near(0));
   });
+});
+
+test('calls that are open at leave() say that the member left', async () => {
+  const [caller, worker] = await Promise.all([world.start(), world.start({ tags: ['worker'] })]);
+  worker.handle(call, never);
+  await pass(200);
+  const group = createGroup(caller, { tag: 'worker' });
+  const calls = [caller.request(worker.id, call, null), group.requestAny(call, null)];
+  const errors = Promise.all(calls.map((one) => one.catch((error) => error)));
+  await pass(200);
+  void caller.leave();
+  await pass(1000);
+  const left = code('ERR_CLOSED', /this member is closed: it left while the call was open$/);
+  expect(await errors).toEqual([left, left]);
+  await expect(caller.request(worker.id, call, null)).rejects.toEqual(code('ERR_CLOSED', /this member is closed$/));
 });
 
 describe('under frozen timers', () => {
