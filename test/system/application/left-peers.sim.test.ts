@@ -1,0 +1,49 @@
+/** `leave()` waits for no ack of a member that has left. Its host is gone, so nothing refuses a connection. */
+import { expect, test } from 'vitest';
+import { defineMessage, defineRequest } from '../../../src/index.js';
+import { RUN_SEED } from '../../support/effort.js';
+import { Application, type Server, sleep } from './application.js';
+import { leave } from './conditions.js';
+import { run } from './simulate.js';
+
+const NOTE = defineMessage('note');
+const WORK = defineRequest('work');
+
+function scenario(name: string, play: (app: Application, gone: Server, last: Server) => Promise<void>): void {
+  test(name, async () => {
+    const app = new Application(RUN_SEED, { workloads: [] });
+    await run(app, async () => {
+      const [gone, last] = [app.addServer(), app.addServer()];
+      await app.sleep(1000);
+      await play(app, gone, last);
+      const sinceMs = app.nowMs;
+      await leave(app, last);
+      expect(app.nowMs - sinceMs).toBeLessThan(5000);
+    });
+  });
+}
+
+scenario('a response to a caller that has left delays nothing', async (app, gone, last) => {
+  await last.run(() => last.cluster.handle(WORK, () => sleep(3000)));
+  gone.spawn(() => gone.cluster.request(last.cluster.id, WORK, null));
+  await app.sleep(100);
+  await leave(app, gone);
+  gone.powerOff();
+  await app.sleep(1500);
+});
+
+scenario('a message through a gateway that has left is reported', async (app, gone, last) => {
+  app.balanced = () => [gone];
+  const leaf = app.addLeaf();
+  await app.sleep(1000);
+  leaf.powerOff();
+  await gone.run(() => gone.cluster.leave({ timeoutMs: 0 }));
+  gone.powerOff();
+  let lost = 0;
+  await last.run(() => {
+    last.cluster.on('lost', ({ messages }) => (lost += messages));
+    return last.cluster.send(leaf.cluster.id, NOTE, 1);
+  });
+  await app.sleep(500);
+  expect(lost).toBe(1);
+});
