@@ -321,7 +321,7 @@ describe('walls, for which an import of types counts as well', () => {
 const MEMBER_CALLS: [file: string, calls: string, why: string][] = [
   ['adapters/react/index.ts', 'members', 'the application gets the list'],
   ['adapters/socket.io/bus.node.ts', 'member', 'it has no host, and lists the servers again when one appears'],
-  ['backend/discovery.ts', 'members members member', 'it has no host, and repeats its checks at each renewal'],
+  ['backend/discovery.ts', 'members member members member', 'it has no host, and repeats its checks at each renewal'],
   ['modules/channel/census.ts', 'arrivingServers members', 'adds to the hubs of the mesh; decides on a warning'],
   ['modules/channel/leaf-connector.ts', 'member', "reads the leaf's own gateway"],
   ['modules/channel/server-provider.ts', 'member', 'an address for operators'],
@@ -339,6 +339,7 @@ const MEMBER_CALLS: [file: string, calls: string, why: string][] = [
   ['modules/store/download.ts', 'member member', 'the replica compares only with members that have appeared'],
   ['modules/store/handover.ts', 'arrivingServers', 'they are new, and may still open the store'],
   ['modules/store/network.ts', 'members', 'includes leaves, and runs after a join, which waits for metadata'],
+  ['modules/store/newcomers.ts', 'members', 'includes those that are gone; a hidden one only gets a second join'],
   ['modules/store/peers.ts', 'arrivingServers members', "adds to the replica's list; option members reads metadata"],
   ['modules/store/readiness.ts', 'member arrivingServers', 'a synced member has appeared; a leaf waits for the rest'],
   ['modules/streams/router.ts', 'serverIds', 'the producer of a run may be dead'],

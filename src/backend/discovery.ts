@@ -8,6 +8,7 @@ import type { HealthReason, HealthReasons } from '../base/health-reason.js';
 import type { MemberId } from '../base/member-id.js';
 import { adminHello } from '../cluster/serve-admin.js';
 import type { Cluster, Transport } from '../index.js';
+import { setRegister } from '../modules/backend-register.js';
 import type { Registration } from './backend.js';
 import { type BackendConnection, CALL_MS } from './connection.js';
 import { isRelayAddress } from './relay.js';
@@ -61,6 +62,8 @@ export class Discovery {
   #entries: readonly Registration[] | undefined;
   /** The members on the relay that this one had met before it read those entries. */
   #met = new Set<string>();
+  /** The members that were registered before this one. */
+  #earlier: ReadonlySet<string> | undefined;
   #failure: GossipError | undefined;
   #missing = new Map<string, Missing>();
   #onRenewed = () => {};
@@ -81,6 +84,7 @@ export class Discovery {
       drain: () => this.#entries && sleep(connection.clock, LAST_JOIN_MS, { work: this.#lastJoin(cluster) }),
     });
     cluster.shell.status.include(() => (this.#entries ? this.#problems(cluster) : []));
+    setRegister(cluster, { seed: BACKEND_SEED, newcomers: () => this.#newcomers(cluster) });
     void this.#run(cluster);
   }
 
@@ -123,6 +127,7 @@ export class Discovery {
         const met = new Set(onRelay(cluster).map(({ id }) => id));
         const entries = await connection.use((database) => database.registered());
         this.#met = met;
+        this.#earlier ??= new Set(entries.map(({ id }) => id));
         this.#entries = [entryOf(cluster), ...entries.filter(({ id }) => id !== cluster.id)];
         this.#findMissing(cluster, entries);
         // Joins have failed with the connection, and the seed's own retry may be seconds away. It also follows if this
@@ -147,6 +152,18 @@ export class Discovery {
     const entries = await this.connection.use((database) => database.registered()).catch(() => []);
     const others = entries.filter(({ id }) => id !== cluster.id).map(({ address }) => address);
     if (others.length > 0) await cluster.join(others).catch(() => {});
+  }
+
+  /** The addresses of members that have registered since this one and never met it, or that run although they are cut off. */
+  async #newcomers(cluster: Cluster): Promise<string[]> {
+    const { connection } = this;
+    const latest = this.#entries;
+    if (!latest) return [];
+    const read = () => connection.use((database) => database.registered()).catch(() => latest);
+    const isNew = (id: string) => !this.#earlier?.has(id) && !cluster.member(id as MemberId);
+    const isCutOff = (id: string) => this.#missing.get(id)?.problem !== undefined && !isMember(cluster, id);
+    const entries = connection.isDown ? latest : await read();
+    return entries.filter(({ id }) => isNew(id) || isCutOff(id)).map(({ address }) => address);
   }
 
   #findMissing(cluster: Cluster, entries: readonly Registration[]): void {

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
-import { type Cluster, defineMessage } from '../../src/index.js';
+import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
 import { createElection } from '../../src/modules/election/index.js';
 import { createStore } from '../../src/modules/store/store.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
@@ -81,6 +81,68 @@ test('a leaving member hands its store to one that missed its entry', async () =
   void old.leave();
   await pass(3000);
   expect((await copy).get('note')).toBe(1);
+});
+
+/** Starts a replica with one note, on a network that refuses connections to all others. */
+async function isolated(address: string, durable = false): Promise<Cluster> {
+  const member = await world.start({ transport: createMemoryNetwork().transport({ address }) });
+  const written = createStore(member, { durable }).then((store) => store.set('note', 1));
+  await pass(1000);
+  await written;
+  return member;
+}
+
+/** @returns how long it took. */
+async function leave(member: Cluster): Promise<number> {
+  const sinceMs = Date.now();
+  let tookMs: number | undefined;
+  void member.leave().then(() => (tookMs = Date.now() - sinceMs));
+  while (tookMs === undefined) await pass(20);
+  return tookMs;
+}
+
+test('the last replica reports a registered one that refuses it', async () => {
+  const old = await isolated('old');
+  await isolated('new');
+  await leave(old);
+  expect(world.errors).toEqual([expect.stringMatching(/could not hand over its data to new; .* is lost/)]);
+});
+
+test('the last replica reports an older one that stays registered', async () => {
+  await isolated('old');
+  const fresh = await isolated('new');
+  await pass(21_000);
+  await leave(fresh);
+  expect(world.errors).toEqual([expect.stringContaining('could not hand over its data to old')]);
+});
+
+test('a durable store does not report unreachable replicas', async () => {
+  await import('../../src/modules/store/durable.js');
+  const old = await isolated('old', true);
+  await isolated('new', true);
+  await leave(old);
+  expect(world.errors).toEqual([]);
+});
+
+test("a lone replica ignores its crashed predecessor's entry", async () => {
+  const crashed = await isolated('old');
+  const entries = [...world.backend.entries];
+  await leave(crashed);
+  for (const [key, entry] of entries) world.backend.entries.set(key, entry);
+  await leave(await isolated('new'));
+  expect(world.errors).toEqual([]);
+});
+
+test('leave() does not wait for a caller that has left', async () => {
+  const work = defineRequest('work');
+  const [caller, worker] = await Promise.all([world.start(), world.start()]);
+  worker.handle(work, () => new Promise((resolve) => setTimeout(resolve, 8000)));
+  await pass(200);
+  caller.request(worker.id, work, null).catch(() => {});
+  await pass(100);
+  const [, tookMs] = await Promise.all([caller.leave(), leave(worker)]);
+  expect(tookMs).toBeGreaterThan(7800);
+  expect(tookMs).toBeLessThan(8100);
 });
 
 test.each(['down', 'silent'] as const)('the relay heals within 10 s after being %s', async (fault) => {

@@ -296,6 +296,60 @@ scenario('a replica that leaves while cut off logs an error', async (service, ap
   expect(one.complaints).toMatch(/could not hand over .* is lost/);
 });
 
+for (const [count, how] of [
+  [1, 'alone'],
+  [2, 'in turn'],
+  [3, 'together'],
+] as const) {
+  scenario(`replicas that stop ${how} report an unreachable new one`, async (service, app) => {
+    const old = await service.established(count, 1);
+    const fresh = service.start();
+    app.world.partitions.add(new Set([fresh]));
+    await service.msUntil(() => fresh.isReady);
+    if (how === 'together') await service.stop(...old);
+    else for (const replica of old) expect(await service.stop(replica)).toBeLessThan(4500);
+    const lost = expect.stringMatching(`could not hand over its data to ${fresh.ip}:${PORT}; .* is lost`);
+    expect(old.at(-1)?.storeWarnings).toEqual([lost]);
+    if (how === 'in turn') expect(old[0].complaints).toBe('');
+  });
+}
+
+scenario('the last replica finds a new one that missed it', async (service, app) => {
+  const [old] = await service.established(1, 1);
+  const fresh = service.start({ join: (own) => [own] });
+  await service.msUntil(() => fresh.isReady);
+  expect(fresh.notes).toBe(0);
+  await service.stop(old);
+  await app.sleep(100);
+  expect([fresh.notes, old.complaints]).toEqual([1, '']);
+});
+
+scenario('a lone replica ignores its predecessor in stale DNS', async (service, app) => {
+  app.dns = () => app.servers;
+  const [first] = await service.established(1, 1);
+  await service.stop(first);
+  first.powerOff();
+  const second = service.start();
+  await service.msUntil(() => second.isReady);
+  await second.run(() => second.store.set('own', 1));
+  await service.stop(second);
+  expect([first.complaints, second.complaints]).toEqual(['', '']);
+});
+
+scenario('replicas that all stop ignore ended ones in stale DNS', async (service, app) => {
+  app.dns = () => app.servers;
+  const old = await service.established(2, 1);
+  const [crashed, left, neverMet] = [service.start(), service.start(), service.start()];
+  crash(app, neverMet);
+  await app.sleep(3000);
+  crash(app, crashed, 'powerOff');
+  await service.stop(left);
+  left.powerOff();
+  await app.sleep(20_000);
+  await service.stop(...old);
+  expect(old.map(({ complaints }) => complaints)).toEqual(['', '']);
+});
+
 scenario('a member that the store excludes neither waits nor logs', async (service, app) => {
   const store: StoreOptions = { members: ({ id }) => id === keeper.cluster.id };
   const keeper = service.start({ store });
