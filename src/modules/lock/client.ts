@@ -41,6 +41,8 @@ export type ClientInput =
   | { readonly type: 'failed'; readonly call: number }
   /** A grant notification pushed by a voter. */
   | { readonly type: 'told'; readonly response: LockResponse }
+  /** A grant notification from a server that is not known to be a voter. The client asks the voters instead. */
+  | { readonly type: 'hinted'; readonly response: LockResponse }
   | { readonly type: 'close' }
   | { readonly type: 'tick' };
 
@@ -92,6 +94,8 @@ export class LockClient {
   #dueMs = Number.POSITIVE_INFINITY;
   #todo: Operation[] = [];
   #extending: number[] = [];
+  /** The next turn is due, although it may have no operations. */
+  #mustAsk = false;
   #flight: Flight | undefined;
   /** Number of the latest attempt of a call. */
   #calls = 0;
@@ -215,6 +219,9 @@ export class LockClient {
         return;
       case 'told':
         if (input.response.type === 'view' && input.response.session === this.#session) this.#grants(input.response);
+        return;
+      case 'hinted':
+        this.#mustAsk ||= input.response.type === 'view' && input.response.session === this.#session;
         return;
       case 'close':
         this.#close();
@@ -419,11 +426,12 @@ export class LockClient {
       }
       return;
     }
-    const isBeatDue = this.#claims.size > 0 && nowMs >= this.#beatAtMs;
+    const isBeatDue = this.#claims.size > 0 && (this.#mustAsk || nowMs >= this.#beatAtMs);
     if (this.#todo.length === 0 && this.#extending.length === 0 && !isBeatDue) return;
     const operations = this.#todo.splice(0, LOCK_LIMITS.operationsMax);
     const extending = this.#extending;
     this.#extending = [];
+    this.#mustAsk = false;
     this.#turn++;
     const { session, turn, seen } = { session: this.#session, turn: this.#turn, seen: this.#seen };
     this.#fly({ type: 'turn', session, turn, seen, operations }, extending, nowMs);

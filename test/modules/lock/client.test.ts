@@ -302,3 +302,17 @@ test('scans its claims only when a deadline is due', () => {
   expect(it.heard()[0]).toEqual({ type: 'refused', claim: 1, code: 'ERR_NO_QUORUM' });
   expect(it.machine.wakeAtMs).toBe(NEVER);
 });
+
+test('a hint of a grant makes the client ask the voters', () => {
+  const { acquire, answer, calls, heard, input, last, view } = setup();
+  acquire(1, 0);
+  answer({ type: 'opened', session: 7 }, 0);
+  answer(view(1, ['waiting']), 0);
+  const hint = view(1, [], [[1, 99]]);
+  input({ type: 'hinted', response: { ...hint, session: 8 } }, 1);
+  expect(calls).toHaveLength(2);
+  input({ type: 'hinted', response: hint }, 2);
+  expect([heard(), last().what]).toMatchObject([[], { turn: 2, operations: [] }]);
+  answer(view(2, [], [[1, 50]]), 3);
+  expect([heard(), calls.length]).toEqual([[{ type: 'granted', claim: 1, token: 50 }], 3]);
+});

@@ -80,8 +80,12 @@ describe.each(['a member', 'a leaf'] as const)('%s that is no voter', (kind) => 
       await from.send((clusters[1] as Cluster).id, { type: 100, schema: undefined }, { locks: 'locks', answer });
       await harness.clock.advance(50);
     };
+    const committed = () => ben.stats().committed as number;
+    const before = committed();
     for (let guess = session; guess < session + 6; guess++) await tell(cluster, { session: guess });
     expect(counted('lockAnswersUnwelcome')).toBe(6);
+    // A server's word makes Ben ask the voters. A leaf's must not cause any work.
+    expect(committed() - before).toBe(kind === 'a member' ? 1 : 0);
     expect(next.done).toBe(false);
     await harness.within(lock.release(), 1000);
     await harness.until(() => next.done, 200);
