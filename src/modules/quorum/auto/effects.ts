@@ -51,6 +51,8 @@ export type PilotInput =
   | { readonly type: 'member-left'; readonly name: string; readonly address: string }
   /** This member gives up its vote, and goes on using the quorum. */
   | { readonly type: 'drain' }
+  /** A request of this member has not found the leader. */
+  | { readonly type: 'missed-leader' }
   | { readonly type: 'leave' };
 
 export type PilotEffect =

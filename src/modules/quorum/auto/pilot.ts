@@ -86,6 +86,7 @@ export class Pilot {
   #confirmedUntilMs = NEVER;
 
   #drains = false;
+  #soughtAtMs = NEVER;
   #leavingAtMs: number | undefined;
   hasLeft = false;
 
@@ -209,6 +210,7 @@ export class Pilot {
     else if (input.type === 'confirm') this.#confirmedUntilMs = nowMs + CONFIRMED * this.options.leaseMs;
     else if (input.type === 'member-left') this.proofs.left(input.name, this.peers.bootOf(input.name), input.address);
     else if (input.type === 'drain') this.#beginDrain();
+    else if (input.type === 'missed-leader') this.#seekVoters();
     else if (input.type === 'leave') this.#beginLeave();
     if (!this.#isReplacing && !this.hasLeft) this.#proceed();
     if (this.#isReplacing) this.wakeAtMs = nowMs;
@@ -413,6 +415,18 @@ export class Pilot {
   #beginDrain(): void {
     this.#drains = true;
     this.polledAtMs = NEVER;
+  }
+
+  /**
+   * A draining member cannot wait for its polls: it has a second to release its locks, and all voters that it knows may
+   * have been replaced. They know their successors until they exit, and those are usually the newest replicas.
+   */
+  #seekVoters(): void {
+    const { leaseMs, tagged } = this.options;
+    if (!this.#drains || this.nowMs < this.#soughtAtMs + leaseMs / 16) return;
+    this.#soughtAtMs = this.nowMs;
+    const staying = tagged().filter((name) => !this.peers.isLeaving(name));
+    for (const name of [...this.voters, ...staying.slice(-VOTERS_MAX)]) this.requestStatus(name);
   }
 
   #beginLeave(): void {

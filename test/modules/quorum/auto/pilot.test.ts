@@ -1,4 +1,4 @@
-/** The pilot's diagnosis of a lost majority, at a replica that is catching up. */
+/** The pilot of a replica that is catching up: its diagnosis of a lost majority, and its search for voters. */
 import { expect, test } from 'vitest';
 import type { RequestEffect } from '../../../../src/modules/quorum/auto/effects.js';
 import { Pilot } from '../../../../src/modules/quorum/auto/pilot.js';
@@ -7,7 +7,7 @@ import { Replica } from '../../../../src/modules/quorum/replica.js';
 const LEASE_MS = 1000;
 
 /** A pilot that has learned from its leader that only the leader votes, and has an older snapshot. */
-function joiner() {
+function joiner(tagged = ['leader']) {
   const common = { name: 'new', leaseMs: LEASE_MS, random: () => 0.5, wallMs: () => 0 };
   const machine = { apply() {}, snapshot() {}, restore() {} };
   const replica = new Replica({ ...common, boot: 'b.0', names: [], machine, durable: false, automatic: true }, 0);
@@ -19,7 +19,7 @@ function joiner() {
       tag: 'api',
       expect: 3,
       isCandidate: true,
-      tagged: () => ['leader'],
+      tagged: () => tagged,
       hasSeeds: () => true,
       replica: () => replica,
       snapshot: () => null,
@@ -55,7 +55,7 @@ function joiner() {
       .handle({ type: 'reply', request: ask, reply }, 8 * LEASE_MS)
       .find((effect) => effect.type === 'replace')?.id;
   };
-  return { run, heartbeat, meet, id: replica.id };
+  return { pilot, run, heartbeat, meet, id: replica.id };
 }
 
 test('heartbeats alone show that the majority is not lost', () => {
@@ -72,4 +72,17 @@ test('a replica that returns to a quorum is a new voter', () => {
   expect(meet('younger', 2)).toBeUndefined();
   run(() => {});
   expect(new Set([undefined, id, meet('younger', 2), meet('o', 1)]).size).toBe(4);
+});
+
+test('a draining member that misses the leader asks the newest replicas', () => {
+  const { pilot } = joiner(['leader', ...'abcdefg']);
+  const miss = (nowMs: number) => {
+    pilot.pendingRequests.clear();
+    return pilot.handle({ type: 'missed-leader' }, nowMs).flatMap((effect) => (effect.type === 'ask' ? effect.to : []));
+  };
+  pilot.handle({ type: 'tick' }, 0);
+  expect(miss(10)).toEqual([]);
+  pilot.handle({ type: 'drain' }, 20);
+  expect(miss(30)).toEqual(['leader', ...'cdefg']);
+  expect(miss(40)).toEqual([]);
 });

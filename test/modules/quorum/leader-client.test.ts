@@ -1,0 +1,46 @@
+/** The search for the leader, among five voters of which only some run. */
+import { expect, test } from 'vitest';
+import { sleep } from '../../../src/base/deadline.js';
+import { LeaderClient } from '../../../src/modules/quorum/leader-client.js';
+import type { Leadership } from '../../../src/modules/quorum/machine.js';
+import { VirtualClock } from '../../support/virtual-clock.js';
+
+const voters = ['a', 'b', 'c', 'd', 'e'];
+
+/** Starts a request. Only `leader` responds. */
+function search(leader: string | undefined, leadership?: Leadership) {
+  const clock = new VirtualClock();
+  const asked: string[] = [];
+  const owner = {
+    name: 'locks',
+    absence: '',
+    cluster: { shell: {} } as never,
+    clock,
+    voters,
+    leadership,
+    isClosed: false,
+    missedLeader() {},
+    changed: (ms: number) => sleep<void>(clock, ms, {}),
+    async bring(name: string) {
+      asked.push(name);
+      return name === leader ? { outcome: { result: 'done' }, leader, token: 2, voters } : undefined;
+    },
+  };
+  const client = new LeaderClient(owner, 2000, new AbortController().signal);
+  return { clock, asked, result: client.send({ do: 'query', value: null }, {}) };
+}
+
+test('a former leader and voters that left cost little time', async () => {
+  const { clock, asked, result } = search('e', { leader: 'a', token: 1, mine: false });
+  await clock.advance(100);
+  expect(asked).toEqual(voters);
+  expect(await result).toBe('done');
+});
+
+test('a search without a leader slows to four requests a second', async () => {
+  const { clock, asked } = search(undefined);
+  await clock.advance(1000);
+  asked.length = 0;
+  await clock.advance(5000);
+  expect(asked).toHaveLength(20);
+});
