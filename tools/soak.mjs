@@ -40,6 +40,7 @@ const steps = [
 const ranges = [
   { env: { FROM: seed, SEEDS: 20_000 }, command: 'npx vitest run test/modules/quorum/replicas.sim' },
   { env: { FROM: seed, SEEDS: 5000 }, command: 'npx vitest run test/system/application/deployments.sim' },
+  { env: { FROM: seed, SEEDS: 300 }, command: 'npx vitest run test/system/application/deployments-handover' },
   { env: { FROM: seed, SEEDS: 2000 }, command: 'npx vitest run test/system/application/backend.sim -t jobs' },
   { env: { FROM: seed, SEEDS: 2000 }, command: 'npx vitest run test/modules/store/durable.sim' },
   { env: { FROM: seed, SEEDS: 300 }, command: 'npx vitest run test/system/application/promise' },

@@ -1,5 +1,6 @@
 /** A platform such as Kubernetes: it starts and stops the pods of one service, and publishes them in DNS. */
 import { startUpMs } from '../../../../src/modules/quorum/auto/choice.js';
+import { SERVER_TAG } from '../../../../src/server/jobs.js';
 import { type Application, PORT, TAG } from '../application.js';
 import * as conditions from '../conditions.js';
 import { type Job, Pod, Service } from './service.js';
@@ -23,6 +24,8 @@ export interface Setup {
   /** The largest difference between the clocks of two pods. */
   readonly skewMs: number;
   readonly job: Job;
+  /** If set, the pods also run `whileLeader`, whose function takes this long to save. */
+  readonly saveMs?: number;
 }
 
 export class Deployment {
@@ -130,9 +133,11 @@ export class Deployment {
       : { tag: TAG, expect: setup.replicas, ...(setup.autoRecover && { autoRecover: true }) };
     pod.spawn(async () => {
       const join = this.isFixed && { join: `${BALANCER}:${PORT}` };
-      pod.cluster = await app.createMember(pod, { tags: [TAG], logger: pod.logger, ...join });
+      const tags = setup.saveMs === undefined ? [TAG] : [TAG, SERVER_TAG];
+      pod.cluster = await app.createMember(pod, { tags, logger: pod.logger, ...join });
       app.log(`${pod.name} is ${pod.cluster.id} at ${pod.ip} on host ${pod.hostname}, with leaseMs ${leaseMs}`);
       this.service.start(pod, { voters, leaseMs });
+      if (setup.saveMs !== undefined) this.service.lead(pod, setup.replicas, setup.saveMs);
     });
     return pod;
   }

@@ -10,8 +10,11 @@ import { type Pod, SLOW } from './service.js';
  */
 export type Promised = 'steady' | 'recovers' | 'operator';
 
-/** Makes its random choices. The episode is over when `play` resolves, whose own choices may lower `promised`. */
-type Episode = (d: Deployment) => { promised: Promised; play(): Promise<unknown> };
+/**
+ * Makes its random choices. The episode is over when `play` resolves, whose own choices may lower `promised`.
+ * `handsOver`: pods only stop gracefully, and others are ready to take over.
+ */
+type Episode = (d: Deployment) => { promised: Promised; handsOver?: boolean; play(): Promise<unknown> };
 
 export const between = (d: Deployment, min: number, max: number) => min + d.app.random.below(max - min + 1);
 export const oneOf = <T>(d: Deployment, items: readonly T[]) => items[d.app.random.below(items.length)] as T;
@@ -93,6 +96,7 @@ const badRelease: Episode = (d) => {
 
 const blueGreen: Episode = (d) => ({
   promised: 'steady',
+  handsOver: true,
   async play() {
     const blue = d.running;
     release(d);
@@ -104,8 +108,10 @@ const blueGreen: Episode = (d) => ({
 
 const rollingUpdate: Episode = (d) => {
   const surges = !d.isFixed && oneOf(d, [true, false]);
+  const handsOver = surges || d.setup.replicas > (d.isFixed ? 2 : 1);
   return {
-    promised: surges || d.setup.replicas > (d.isFixed ? 2 : 1) ? 'steady' : 'recovers',
+    promised: handsOver ? 'steady' : 'recovers',
+    handsOver,
     async play() {
       release(d);
       for (const old of d.app.random.sample(d.running, d.running.length)) await replace(d, old, surges);
@@ -133,7 +139,7 @@ const killDuringLeave: Episode = (d) => {
     async play() {
       const [old, next] = [victimOf(d), d.start()];
       await d.whenReady([next]);
-      next.spawn(() => next.cluster.request(old.cluster.id, SLOW, 0, { timeoutMs: 60_000 }).catch(() => {}));
+      next.spawn(() => next.cluster.request(old.cluster.id, SLOW, 60_000, { timeoutMs: 60_000 }).catch(() => {}));
       await wait(d, 50, 2000);
       await d.stop(old, graceMs);
     },

@@ -7,6 +7,8 @@ import { JOB_EVERY_MS, LOCK_EVERY_MS } from './service.js';
 
 /** With a majority, there is a leader again within this many leases. */
 const LEASES = 5;
+/** In a graceful deploy, a lock or the leadership is free for at most this long. */
+const HANDOVER_MS = 3000;
 /** A dead voter keeps the third seat for this many leases. Until then, one more crash loses the majority. */
 const SEAT_LEASES = 60;
 /** The default, for which a recovery and the lock of a crashed holder wait. */
@@ -75,12 +77,24 @@ async function playEpisode(d: Deployment, name: keyof typeof EPISODES): Promise<
     if (episode.promised !== 'steady' || d.leader) ledMs = app.nowMs;
     else if (app.nowMs - ledMs > LEASES * d.leaseMsMax + PROBE_MS) app.fail(`${what}: no leader for ${LEASES} leases`);
   });
-  await episode.play();
+  // The lock may still pass to a waiter of a pod that crashed in the previous episode.
+  const isCalm = d.service.disturbedMs < Math.max(0, app.nowMs - 2 * SESSION_MS);
+  await (episode.handsOver && isCalm ? expectHandovers(d, what, episode.play) : episode.play());
   app.log(`=== ${name} is over`);
   if (episode.promised === 'operator') await operate(d);
   await expectService(d, what, limitOf(d, episode.promised));
   await expectProgress(d, what);
   stop();
+}
+
+/** Runs a graceful deploy, in which the leadership and each lock must pass on promptly. */
+export async function expectHandovers(d: Deployment, what: string, play: () => Promise<unknown>): Promise<void> {
+  const vacancies = Object.entries(d.service.vacancies);
+  for (const [, vacancy] of vacancies) vacancy.reset();
+  await play();
+  await d.until(() => vacancies.every(([, { isTaken }]) => isTaken), 2 * SESSION_MS);
+  for (const [name, { longestMs }] of vacancies)
+    if (longestMs > HANDOVER_MS) d.app.fail(`${what}: nobody had the ${name} for ${Math.round(longestMs)} ms`);
 }
 
 /** How long after an episode there is a leader, and a free lock is granted. */

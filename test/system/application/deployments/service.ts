@@ -3,14 +3,18 @@ import { defineRequest } from '../../../../src/index.js';
 import { createElection, type Election } from '../../../../src/modules/election/index.js';
 import { createLocks, type Locks, type LocksOptions } from '../../../../src/modules/lock/index.js';
 import { once, type ScheduledRun, type ScheduleOptions } from '../../../../src/modules/schedule/index.js';
+import { createStore } from '../../../../src/modules/store/store.js';
+import { Jobs } from '../../../../src/server/jobs.js';
+import { Reloads } from '../../../../src/server/reloads.js';
 import { type Application, Server, sleep } from '../application.js';
 import { Schedules } from '../workloads/schedules.js';
 import { Exclusive } from '../workloads/voters.js';
+import { Vacancy } from './vacancy.js';
 
 export const JOB_EVERY_MS = 5000;
 export const LOCK_EVERY_MS = 5000;
-/** A request whose handler keeps `leave()` draining. */
-export const SLOW = defineRequest('slow');
+/** A request whose handler keeps `leave()` draining, for as many ms as it is sent. */
+export const SLOW = defineRequest<number>('slow');
 
 /** One process in a pod. A restarted container is a new one, with the same address and host name. */
 export class Pod extends Server {
@@ -46,10 +50,13 @@ export class Service {
   readonly schedules: Schedules;
   /** The events of the schedule. */
   readonly events: { event: string; at: Date; pod: Pod }[] = [];
+  /** How long nobody has the leadership, and each lock that is in use. */
+  readonly vacancies: { leadership: Vacancy; lock: Vacancy; whileLeader?: Vacancy };
   /** The first run whose token is comparable with new ones. */
   #comparableFrom = 0;
   readonly #leadership: Exclusive;
   readonly #lock: Exclusive;
+  readonly #whileLeader: Exclusive;
 
   constructor(
     private readonly app: Application,
@@ -57,12 +64,14 @@ export class Service {
   ) {
     this.#leadership = new Exclusive(app, 'leadership');
     this.#lock = new Exclusive(app, 'lock');
+    this.#whileLeader = new Exclusive(app, 'lock of whileLeader');
+    this.vacancies = { leadership: new Vacancy(app), lock: new Vacancy(app) };
     this.schedules = new Schedules(app, 'locks');
   }
 
   /** Runs inside the pod, once it has its member. */
   start(pod: Pod, options: Pick<LocksOptions, 'voters' | 'leaseMs'>): void {
-    pod.cluster.handle(SLOW, () => sleep(60_000));
+    pod.cluster.handle(SLOW, ({ data }) => sleep(data));
     pod.guard(async () => {
       pod.election = await createElection(pod.cluster, { name: 'main', ...options });
       let token = 0;
@@ -72,6 +81,7 @@ export class Service {
         this.app.log(`${pod.name} leads`);
         this.elections++;
         this.#leadership.taken(pod, lease.token, () => lease.isValid());
+        lease.signal.addEventListener('abort', this.vacancies.leadership.taken(pod));
       };
       pod.election.on('elected', elected);
       elected(pod.election.lease);
@@ -82,6 +92,25 @@ export class Service {
       if (!pod.isActive) return;
       this.#schedule(pod, locks);
       while (pod.isActive) await this.#hold(pod, locks);
+    });
+  }
+
+  /** Runs `whileLeader` inside the pod, as `startServer` does. Its function saves to a store when it is aborted. */
+  lead(pod: Pod, replicas: number, saveMs: number): void {
+    this.vacancies.whileLeader ??= new Vacancy(this.app);
+    const vacancy = this.vacancies.whileLeader;
+    pod.guard(async () => {
+      const store = saveMs > 0 ? await createStore(pod.cluster) : undefined;
+      if (!pod.isActive) return;
+      const jobs = new Jobs(pod.cluster, new Reloads(), { replicas, autoRecover: false });
+      jobs.whileLeader('main', async ({ token, signal }) => {
+        this.app.log(`${pod.name} runs whileLeader`);
+        this.#whileLeader.taken(pod, token, () => !signal.aborted);
+        const end = vacancy.taken(pod);
+        await new Promise((resolve) => signal.addEventListener('abort', resolve));
+        if (store) await sleep(saveMs).then(() => store.set('token', token));
+        end();
+      });
     });
   }
 
@@ -106,8 +135,11 @@ export class Service {
     if (!lock) return;
     this.grantedMs = pod.nowMs;
     this.#lock.taken(pod, lock.token, () => lock.remainingMs > 0);
+    const end = this.vacancies.lock.taken(pod);
+    lock.signal.addEventListener('abort', end);
     await sleep(LOCK_EVERY_MS);
     if (lock.signal.aborted && pod.isActive) this.locksLost++;
+    end();
     await lock.release();
   }
 
