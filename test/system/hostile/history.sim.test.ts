@@ -37,3 +37,8 @@ for (const role of ['a stranger', 'a page', 'a member', 'a Go peer'] as const) {
     expect(await play(role, seed)).toEqual([]);
   });
 }
+
+// With these seeds, the holder cannot renew its lock in time.
+test.each([9, 41])('a lock that expires in an election was not given away (seed %i)', async (seed) => {
+  expect(await play('a member', seed, /^message 96 lock.* append$/)).toEqual([]);
+});

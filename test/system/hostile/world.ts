@@ -9,7 +9,9 @@ import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
 import { createCluster as createLeaf } from '../../../src/index.browser.js';
 import { type Cluster, createCluster, type Logger, type Transport } from '../../../src/index.js';
 import { createElection, type Election } from '../../../src/modules/election/index.js';
-import { createLocks, type Lock, type Locks } from '../../../src/modules/lock/index.js';
+import { createLocks, type Lock, type Locks, type LocksOptions } from '../../../src/modules/lock/index.js';
+import type { LockTable } from '../../../src/modules/lock/table.js';
+import { LockVoter } from '../../../src/modules/lock/voter.js';
 import { createQuorum, type Quorum } from '../../../src/modules/quorum/index.js';
 import { createStore, type Store } from '../../../src/modules/store/store.js';
 import { AGE_MS } from '../../../src/protocol/broadcast/message-cache.js';
@@ -34,6 +36,7 @@ export interface Server {
   cluster: Cluster;
   store: Store;
   locks: Locks;
+  lockTable: LockTable;
   election: Election;
   quorum: Quorum<string, number, null, number>;
 }
@@ -56,7 +59,7 @@ export class World {
   readonly joined: string[] = [];
   readonly heard: string[] = [];
   #held: Lock | undefined;
-  /** The holder gave up its lock after the leader was deposed, and while every voter still listed it. */
+  /** The holder gave up its lock after the leader was deposed, and while every voter still listed it with its token. */
   #hasExpiredInElection = false;
   #proposed = 0;
   #isRecording = true;
@@ -85,7 +88,7 @@ export class World {
       this.servers.push({
         cluster,
         store: await createStore(cluster, { clock, random }),
-        locks: await this.within(createLocks(cluster, { ...common, sessionTtlMs: 6 * LEASE_MS }), 5000),
+        ...(await this.#openLocks(cluster, { ...common, sessionTtlMs: 6 * LEASE_MS })),
         election: await this.within(createElection(cluster, { ...common, name: 'first' }), 5000),
         quorum: await createQuorum(cluster, { ...common, name: 'count', machine }),
       });
@@ -123,7 +126,7 @@ export class World {
     await clock.advance(5000);
     this.#isRecording = false;
     this.#termsBefore = this.#terms();
-    this.#watchLock(this.#held, first.locks);
+    this.#watchLock(this.#held, first);
     for (const { cluster } of this.servers) {
       cluster.on('joined', ({ member }) =>
         this.joined.push(`${member.address} ${member.via ? 'by a gateway' : member.protocol}`),
@@ -132,10 +135,26 @@ export class World {
     }
   }
 
-  #watchLock({ signal }: Lock, locks: Locks): void {
+  /** Also returns the voter's table, which the API shows only at the leader. */
+  async #openLocks(cluster: Cluster, options: LocksOptions): Promise<Pick<Server, 'locks' | 'lockTable'>> {
+    const { start } = LockVoter.prototype;
+    let lockTable!: LockTable;
+    LockVoter.prototype.start = function (quorum) {
+      lockTable = this.table;
+      start.call(this, quorum);
+    };
+    try {
+      return { locks: await this.within(createLocks(cluster, options), 5000), lockTable };
+    } finally {
+      LockVoter.prototype.start = start;
+    }
+  }
+
+  #watchLock({ name, token, signal }: Lock, { cluster, locks }: Server): void {
     const before = locks.stats().term;
+    const listed = JSON.stringify([{ name, holder: cluster.id, token, waiting: 0 }]);
     signal.addEventListener('abort', () => {
-      const isStillHeld = this.servers.every((one) => one.locks.stats().locksHeld === 1);
+      const isStillHeld = this.servers.every(({ lockTable }) => JSON.stringify(lockTable.held()) === listed);
       this.#hasExpiredInElection = isStillHeld && locks.stats().term !== before;
     });
   }
@@ -326,11 +345,13 @@ export class World {
       );
     }
     const held = this.#held as Lock;
-    if (maySay && this.#hasExpiredInElection) return troubles;
-    if (held.signal.aborted) troubles.push('a lock was lost');
+    const hasExpired = maySay && this.#hasExpiredInElection;
+    if (held.signal.aborted && !hasExpired) troubles.push('a lock was lost');
     const [, other] = this.servers as [Server, Server];
-    const stolen = await this.within(other.locks.tryAcquire('held'), 10_000);
-    if (stolen) troubles.push('a lock was given away that is held');
+    const asked = hasExpired ? other.locks.acquire('held', { timeoutMs: 20_000 }) : other.locks.tryAcquire('held');
+    const next = await this.within(asked, 30_000);
+    if (next && !hasExpired) troubles.push('a lock was given away that is held');
+    if (next && next.token <= held.token) troubles.push(`the token ${next.token} follows ${held.token}`);
     return troubles;
   }
 
