@@ -80,6 +80,21 @@ test('a grant arrives although members cannot reach each other', async () => {
   expect(next.lock).toBeDefined();
 });
 
+test('a member that reads a grant notifies only itself', async () => {
+  const alone = async () => createLocks(await world.start({ transport: createMemoryNetwork().transport() }));
+  const [holder, next, third] = await Promise.all([alone(), alone(), alone()]);
+  const held = acquire(holder);
+  while (!held.lock) await pass(1000);
+  const granted = acquire(next);
+  await pass(100);
+  acquire(third);
+  await pass(100);
+  void held.lock.release();
+  await pass(2000);
+  expect(granted.lock).toBeDefined();
+  expect([holder, third].map((locks) => locks.stats().tellsFailed ?? 0)).toEqual([1, 0]);
+});
+
 test("a new member frees a crashed one's lock after a session", async () => {
   const { a, b, lock } = await holderAndWaiter();
   for (const { cluster } of [a, b]) void cluster.close();
