@@ -47,3 +47,12 @@ scenario('a message through a gateway that has left is reported', async (app, go
   await app.sleep(500);
   expect(lost).toBe(1);
 });
+
+scenario('a response to a dead caller delays nothing', async (app, gone, last) => {
+  await last.run(() => last.cluster.handle(WORK, () => sleep(9000)));
+  gone.spawn(() => gone.cluster.request(last.cluster.id, WORK, null));
+  await app.sleep(100);
+  gone.powerOff();
+  await app.sleep(8000);
+  expect(last.cluster.member(gone.cluster.id)?.state).toBe('dead');
+});
