@@ -4,7 +4,7 @@
  */
 
 /** How long a silent sender is remembered, at least. Source: senders stop repeating after 90 s. */
-const REMEMBER_MS = 180_000;
+export const REMEMBER_MS = 180_000;
 /** Senders remembered for each such period. Source: guess; about 10 MB. */
 const SENDERS_MAX = 100_000;
 /** Skipped ranges remembered for each sender. Beyond it the oldest two merge, which can only cause a needless gap. */
