@@ -199,14 +199,14 @@ export abstract class Machine {
   }
 
   /** Counts dropped input. Logs the first occurrence of each name, and the first after a long pause. */
-  drop(name: CounterName, detail: string): void {
+  drop(name: CounterName, detail: string, message?: string): void {
     /** The length of that pause. Source: guess, longer than the intervals of periodic packets. */
     const OVER_MS = 30 * 60_000;
     if (this.nowMs - (this.#droppedMs.get(name) ?? Number.NEGATIVE_INFINITY) > OVER_MS) {
       this.emit({
         type: 'log',
         level: EVERYDAY.includes(name) ? 'info' : 'warn',
-        message: `dropped: ${name}`,
+        message: message ?? `dropped: ${name}`,
         fields: { counter: name, detail: shorten(detail) },
       });
     }

@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 77e78568ead23021, told 62482707, counters bfe73939"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames a2408e0e8d7f3ea7, told 62482707, counters bfe73939"`);
 });
 
 test('Go peers among members', () => {
@@ -63,7 +63,7 @@ test('Go peers among members', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 224af27d480cac9c, told 1e8ea911, counters 7b800e49"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames ad2b681c19f15e2e, told 1e8ea911, counters 7b800e49"`);
 });
 
 test('leaves whose gateway dies', () => {
@@ -75,5 +75,5 @@ test('leaves whose gateway dies', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 9e6d2cd24002ab5c, told c2f132f3, counters 51843251"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 8a40851b7bb892d6, told c2f132f3, counters 51843251"`);
 });

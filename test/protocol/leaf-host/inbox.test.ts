@@ -73,3 +73,37 @@ test('a successor gets only responses to its own requests', () => {
     inbox.isForPredecessor({ ...packet, type, messageId });
   expect([filters('reply', 5n), filters('reply', 15n), filters('message', 15n)]).toEqual([true, false, true]);
 });
+
+/** Lets an inbox expire with these messages. */
+function expired(messages: (readonly [sender: number, messageId: bigint, messageType?: number])[]) {
+  const { core, inboxes } = setUp();
+  const [inbox] = inboxes(1) as [LeafInbox];
+  for (const [sender, messageId, messageType = 128] of messages)
+    inbox.add({ type: 'message', from: idOf(sender), to: idOf(1), messageId, messageType, payload: new Uint8Array() });
+  inbox.expire(core.nowMs + 1);
+  const state = () => [[...inbox.named.values()].map(({ messageId }) => messageId), inbox.hasUnnamedLoss];
+  return { inbox, state, nowMs: core.nowMs };
+}
+
+test("names each sender's latest dropped message until a later ack", () => {
+  const { inbox, state, nowMs } = expired([
+    [2, 5n],
+    [3, 1n],
+    [2, 6n],
+    [4, 7n, 97],
+  ]);
+  inbox.confirm(nowMs);
+  expect(state()).toEqual([[6n, 1n], false]);
+  inbox.confirm(nowMs + 1);
+  expect(state()).toEqual([[], false]);
+});
+
+test('cannot name reordered messages, or those of many senders', () => {
+  const reordered = expired([
+    [2, 6n],
+    [2, 5n],
+  ]);
+  expect(reordered.state()).toEqual([[6n], true]);
+  const { inbox } = expired(Array.from({ length: 65 }, (_, i) => [i + 2, 1n] as const));
+  expect([inbox.named.size, inbox.hasUnnamedLoss]).toEqual([64, true]);
+});

@@ -7,7 +7,11 @@ import { OmittedBroadcasts } from '../../../src/protocol/leaf-host/omitted.js';
 
 function setUp(withholds?: Withholds) {
   const cache = { lostMs: 0, since: () => [] };
-  const core = { nowMs: 10_000, members: { get: () => ({ sinceMs: 0 }) }, tree: { cache } };
+  const core = {
+    nowMs: 10_000,
+    members: { get: (id: string) => (id === 'gone' ? undefined : { sinceMs: 0 }) },
+    tree: { cache },
+  };
   const omitted = new OmittedBroadcasts(core as unknown as GatewayContext, withholds);
   return {
     evict(fields: Partial<Held>, types = [200]) {
@@ -16,7 +20,7 @@ function setUp(withholds?: Withholds) {
     },
     list(receives?: Set<number>) {
       const leaf = { id: 'leaf', record: { tags: [] }, sees: undefined, receives };
-      return omitted.list(leaf, { replayed: new Map(), cut: [] }, 0, 1e6);
+      return omitted.list(leaf, { replayed: new Map(), cut: [], direct: [] }, 0, 1e6);
     },
   };
 }
@@ -38,4 +42,10 @@ test('too many tags make the list incomplete', () => {
   const { evict, list } = setUp();
   for (let atMs = 1; atMs <= 4100; atMs++) evict({ tag: `${atMs}`, atMs });
   expect(list()).toEqual({ latest: [], unknownMs: 4 });
+});
+
+test('a broadcast of a removed sender makes the list incomplete', () => {
+  const { evict, list } = setUp();
+  evict({ origin: 'gone', atMs: 7 });
+  expect(list()).toEqual({ latest: [], unknownMs: 7 });
 });

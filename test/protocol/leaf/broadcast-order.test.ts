@@ -4,8 +4,8 @@ import { BroadcastOrder } from '../../../src/protocol/leaf/broadcast-order.js';
 import type { MemberRecord } from '../../../src/wire/packet.js';
 
 /** A leaf that has received the ids 1000 and 1020 of a sender, on its first connection. */
-function leaf() {
-  const order = new BroadcastOrder();
+function leaf(nowId = 3000n) {
+  const order = new BroadcastOrder((id) => id > nowId);
   const sender = { incarnation: 100n };
   const place = (id: bigint, connection: string) => order.place(sender as MemberRecord, id, connection);
   for (const id of [1000n, 1020n]) place(id, 'first');
@@ -26,4 +26,14 @@ test('a new incarnation does not admit older broadcasts', () => {
 
 test('a broadcast that the gateway got late is delivered', () => {
   expect(leaf().place(1010n, 'first')).toBe('next');
+});
+
+test('a lower incarnation counts only if all clocks went back', () => {
+  const places = (nowId: bigint) => {
+    const { sender, place } = leaf(nowId);
+    sender.incarnation = 50n;
+    return [place(60n, 'second'), place(80n, 'second'), place(70n, 'third')];
+  };
+  expect(places(90n)).toEqual(['next', 'next', 'skipped']);
+  expect(places(3000n)).toEqual(['old', 'old', 'old']);
 });

@@ -1,2 +1,2 @@
 /** See `trace.ts`; written by `npx vitest run test/protocol/trace.sim.test.ts -u`. */
-export const TRACE_HASH = 'd0227b53ebdc106f';
+export const TRACE_HASH = 'aa2078b9d085db49';
