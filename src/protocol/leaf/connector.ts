@@ -158,7 +158,6 @@ export class Connector {
   /** The gateway has admitted the leaf. */
   attached(): void {
     this.phase = 'attached';
-    this.#reconnect.dropSuccessor();
     this.#reconnect.failures = 0;
   }
 
@@ -225,9 +224,8 @@ export class Connector {
 
   /** Handles a bye of the former gateway, or an ack, which may carry a notice. */
   formerSaid(type: 'bye' | 'ack', reason: Reason | undefined): void {
-    if (reason === SUCCESSOR) {
-      if (!this.isAttached) this.#reconnect.addSuccessor();
-    } else if (type === 'bye' || reason === NO_SUCCESSOR) this.#formerEnds(reason);
+    if (reason === SUCCESSOR) this.#reconnect.addSuccessor();
+    else if (type === 'bye' || reason === NO_SUCCESSOR) this.#formerEnds(reason);
   }
 
   /** The former gateway has ended, or wants to. The attempts that it has turned away must not delay the next one. */
