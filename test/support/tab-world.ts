@@ -40,7 +40,7 @@ export class TabWorld {
   }
 
   /** Starts a gateway that joins the running ones. @param aheadMs - the error of its clock. */
-  async server({ version = TODAY as Version, options = {} as gateway.GatewayInput, aheadMs = 0 } = {}) {
+  async server({ version = TODAY as Version, options = {} as gateway.GatewayInput, aheadMs = 0, limits = {} } = {}) {
     const { h } = this;
     const device = new Device(h.clock);
     device.wallMs = aheadMs;
@@ -50,6 +50,7 @@ export class TabWorld {
       transport,
       clock: device.clock,
       seed: ++this.#seed,
+      limits,
       logger: log,
     });
     onTestFinished(() => h.within(cluster.close(), 30_000));

@@ -1,5 +1,6 @@
 /** What is sent to a tab arrives once or is reported, whatever its clocks say. A tab that lacks nothing reports nothing. */
 import { describe, expect, test } from 'vitest';
+import type { Member } from '../../../src/index.js';
 import { ask, note, outcomeOf, TabWorld, tabWorld } from '../../support/tab-world.js';
 
 type World = Awaited<ReturnType<typeof tabWorld>>;
@@ -121,6 +122,57 @@ test('a hidden sleep is reported at a gateway that started in it', async () => {
   tab.device.isOffline = false;
   await w.run(20_000);
   expect([tab.notes, tab.reports[0]]).toEqual([[], 'gap']);
+});
+
+test('knows a broadcast whose id it has long forgotten', async () => {
+  const { w, a, b, tab } = await tabWorld();
+  void a.cluster.broadcast(note, 'early');
+  await w.run(300_000);
+  void b.cluster.broadcast(note, 'late');
+  await w.run(1000);
+  expect(tab.cluster.stats().historySize).toBe(1);
+  tab.to = b;
+  tab.device.reset();
+  await w.run(10_000);
+  expect([tab.notes, tab.reports]).toEqual([['early', 'late'], []]);
+});
+
+test('reports direct messages that do not fit the replay', async () => {
+  const { w, a, tab } = await tabWorld({}, { limits: { queueBytesMax: 200_000 } });
+  tab.device.isOffline = true;
+  tab.device.reset();
+  for (const text of upTo(20)) void a.cluster.send(tab.id, note, text.padEnd(4000));
+  await w.run(1000);
+  tab.device.isOffline = false;
+  await w.run(5000);
+  expect([tab.notes, tab.reports]).toEqual([upTo(20).slice(9), ['gap', 'missedMs']]);
+});
+
+test('reports the loss from a sender that is now hidden', async () => {
+  const policy = { see: (_: unknown, { metadata }: Member) => !metadata.isHidden };
+  const { w, b, tab } = await tabWorld({}, { policy });
+  tab.device.silence();
+  void b.cluster.send(tab.id, note, 'missed');
+  w.h.clock.schedule(1000, () => b.cluster.setMetadata({ isHidden: true }));
+  await tab.device.sleep(100_000);
+  // The leaf's estimate says that nothing can be missing.
+  tab.device.wallMs -= 100_000;
+  await w.run(15_000);
+  expect([tab.notes, tab.reports]).toEqual([[], ['gap', 'missedMs']]);
+});
+
+test('a ping that overtakes held messages does not confirm them', async () => {
+  const { w, a, b, tab } = await tabWorld({}, { pingIntervalMs: 200 });
+  tab.to = b;
+  await w.h.within(a.kill(), 5000);
+  while (b.cluster.member(tab.id)?.via !== b.cluster.id) await w.run(10);
+  void b.cluster.send(tab.id, note, 'held');
+  // The connection breaks after some acks, and before the hold ends.
+  await w.run(400);
+  expect(tab.notes).toEqual([]);
+  tab.device.reset();
+  await w.run(3000);
+  expect(tab.notes).toEqual(['held']);
 });
 
 test('delivers a backlog that a freeze has made old', async () => {

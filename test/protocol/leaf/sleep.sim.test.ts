@@ -38,8 +38,9 @@ test.each(['sleep', 'freeze'] as const)('a welcome that waited in a %s dates no 
   while (a.cluster.stats().leavesAttached === attached) await w.run(10);
   w.h.clock.schedule(1000, () => tab.device.silence());
   await tab.device[pause](180_000);
+  await w.run(1);
   const sent = outcomeOf(tab.cluster.broadcast(note, 'awake'));
-  await w.run(10_000);
+  await w.run(15_000);
   expect([sent.value, b.notes]).toEqual(['done', ['awake']]);
 });
 
@@ -115,6 +116,28 @@ test('leaving right after a sleep does not resolve doubtful calls', async () => 
     await w.run(1000);
     expect([sent.value, b.notes]).toEqual([code('ERR_CLOSED'), hasSlept ? [] : ['bye']]);
   }
+});
+
+test('leaving after a sleep does not resolve an unconfirmed call', async () => {
+  const { w, tab } = await tabWorld();
+  tab.device.silence();
+  const sent = outcomeOf(tab.cluster.broadcast(note, 'bye'));
+  await tab.device.sleep(180_000);
+  await w.h.within(tab.cluster.leave(), 10_000);
+  expect(sent.value).toEqual(code('ERR_CLOSED'));
+});
+
+test('refuses an id that a full history has given up', async () => {
+  const w = new TabWorld();
+  const server = await w.server({ limits: { historyMax: 2 } });
+  const tab = await w.tab(server);
+  const outcomes = ['a', 'b', 'c'].map((text) => outcomeOf(tab.cluster.broadcast(note, text)));
+  // The confirmations are lost.
+  await w.run(45);
+  tab.device.reset();
+  await w.run(2000);
+  expect(outcomes.map(({ value }) => value)).toEqual([MISDATED, 'done', 'done']);
+  expect(server.notes).toEqual(['a', 'b', 'c']);
 });
 
 test("follows a gateway's clock that is slowly set back", async () => {
