@@ -256,6 +256,15 @@ describe('a request arrives after an earlier write', () => {
     expect(await writeAndRead(visit, page)).toBe(isChosen ? 1 : null);
   });
 
+  test('after a sleep longer than the history', async () => {
+    const visit = await visitor(0);
+    const page = await visit.load();
+    await visit.h.clock.advance(100);
+    await page.connect();
+    visit.sleep(10 * MINUTE);
+    expect(await writeAndRead(visit, page)).toBe(1);
+  });
+
   test.each([{}, { members: () => true }])('after a sleep, with options %o', async (options) => {
     const visit = await visitor(0);
     const page = await visit.load(false, options);
