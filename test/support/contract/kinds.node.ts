@@ -33,6 +33,7 @@ export const httpKind: TransportKind & ClusterKind = {
   impostor: (advertise) =>
     httpTransport({ advertise, listen: httpListener({ bind: '127.0.0.1:0' }), bearerToken: 'secret' }),
   nobody: 'http://127.0.0.1:2/gossip',
+  reportsRefusal: true,
   unreadable: '127.0.0.1:2',
   datagrams: false,
   losesNothing: true,

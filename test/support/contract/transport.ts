@@ -2,7 +2,7 @@
  * The contract of transports. It imports no test runner, so it runs on any runtime: pass the runner's `test`, an
  * `assert`, and a transport factory.
  */
-import { GossipError, type GossipErrorCode } from '../../../src/base/errors.js';
+import { GossipError, type GossipErrorCode, isRefused } from '../../../src/base/errors.js';
 import type { SendOptions, Transport } from '../../../src/transport/transport.js';
 import { createFakeHost, type FakeHost } from './fake-host.js';
 
@@ -34,6 +34,8 @@ export interface TransportKind {
   twoWay?: boolean;
   /** Whether it supports request-response exchanges, which the Go wire format needs. Default: `true`. */
   exchanges?: boolean;
+  /** Whether it reports that `nobody` refuses connections, in every runtime. Default: `false`. */
+  reportsRefusal?: boolean;
 }
 
 interface Member {
@@ -219,6 +221,7 @@ export function transportContract({ test, assert }: TransportTestApi, kind: Tran
     if (exchanges) {
       await rejects(a.transport.request(kind.nobody, bytes(10, 0), { timeoutMs: 5_000 }), 'ERR_UNREACHABLE');
     }
+    if (kind.reportsRefusal) assert.ok(await a.transport.send(kind.nobody, bytes(10, 0), SHARED).catch(isRefused));
     if (kind.unreadable === undefined) return;
     for (const options of [SHARED, SINGLE, BEST_EFFORT]) {
       await rejects(a.transport.send(kind.unreadable, bytes(10, 0), options), 'ERR_ADDRESS');

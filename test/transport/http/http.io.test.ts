@@ -7,6 +7,7 @@ import { createServer, request as httpRequest } from 'node:http';
 import { Agent, request as httpsRequest } from 'node:https';
 import { connect } from 'node:net';
 import { afterEach, assert, test } from 'vitest';
+import { isRefused } from '../../../src/base/errors.js';
 import type { Limits } from '../../../src/base/limits.js';
 import { resolveLogger } from '../../../src/base/logger.js';
 import { type HttpTransportOptions, httpTransport } from '../../../src/transport/http/http.js';
@@ -253,6 +254,23 @@ test('srv+ looks the port up and keeps the host for TLS', async () => {
   const unable = await outcome(without.transport.send('srv+https://gossip.test/', new Uint8Array(5), SEND));
   assert.equal(unable.code, 'ERR_RESOLVE');
   assert.match(unable.message, /resolver/);
+});
+
+test.each([
+  ['tcp connect error: Connection refused (os error 111)', true],
+  [
+    'tcp connect error: No connection could be made because the target machine actively refused it. (os error 10061)',
+    true,
+  ],
+  ['tcp connect error: No route to host (os error 113)', false],
+  ['tunnel error: failed to create underlying connection: tcp connect error: Connection refused (os error 111)', false],
+])("tells whether Deno's %s is a refusal", async (reason, expected) => {
+  const text = `error sending request for url (http://h/): client error (Connect): ${reason}`;
+  // Deno 2.9 and 2.5.
+  for (const failure of [new TypeError('fetch failed', { cause: new Error(text) }), new TypeError(text)]) {
+    const a = await member({ fetch: () => Promise.reject(failure) });
+    assert.equal(await a.transport.send('http://h/', new Uint8Array(5), SEND).catch(isRefused), expected);
+  }
 });
 
 test('rejects invalid responses', async () => {
