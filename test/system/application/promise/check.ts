@@ -145,7 +145,7 @@ class Check {
       dueMs,
     };
     const [excuse] = Object.entries(EXCUSES).find(([, applies]) => applies(loss)) ?? [];
-    counts.add(excuse ? `excuse ${excuse}` : 'lost silently');
+    counts.add(excuse ? `excuse: ${excuse}` : 'lost silently');
     if (excuse) return;
     const via = sent.from === sender.server ? '' : ` through ${sender.server.name}`;
     const when = (atMs / 1000).toFixed(3);

@@ -1,12 +1,18 @@
 /**
  * The whole list of losses that may stay silent. Each is decided from what the platform did and what the seed returned,
- * and never from the library's own account of a loss.
+ * and never from the library's own account of a loss. Each is an exception in docs/internals/guarantees.md. Those that
+ * are missing here need what no fleet does: a fixed `id`, a Go peer, channels that open late, a leaf that leaves, or
+ * 1,024 senders.
  */
+import { BLIND_SPOTS } from './blind-spots.js';
 import type { Fleet, Replica } from './fleet.js';
 import type { Sent, Subscriber } from './traffic.js';
 
 /** A `gap` is due about a minute after the sender has returned, its address refuses, or the seed has dropped it. */
 export const DUE_MS = 75_000;
+
+/** The first probe of a silent server has failed by then. */
+const NOTICED_MS = 3000;
 
 /** An accepted message that a subscriber lacks, with no `gap` after it. */
 export interface Loss {
@@ -24,26 +30,39 @@ export interface Loss {
   readonly dueMs: number;
 }
 
+type Excuse = (loss: Loss) => boolean;
+
 const survivorsOf = ({ fleet, sender }: Loss) => fleet.replicas.filter(({ endMs }) => endMs > sender.endMs + DUE_MS);
 
-/** Its address appeared in a lookup while it ran, and was not in the first. */
-function couldDoubt({ lookups: [first, ...later] }: Replica, { address, server, endMs }: Replica): boolean {
-  if (first?.addresses.includes(address)) return false;
-  return later.some(({ atMs, addresses }) => atMs >= server.startMs && atMs <= endMs && addresses.includes(address));
-}
-
-const wasCutOff = ({ cuts }: Replica, atMs: number) =>
-  cuts.some(({ fromMs, untilMs }) => fromMs <= atMs && atMs <= untilMs);
+const cutAt = ({ cuts }: Replica, atMs: number) =>
+  cuts.find(({ fromMs, untilMs }) => fromMs <= atMs && atMs <= untilMs);
 
 /** Nobody but the sender could know of it. */
 const endedWithIt = (loss: Loss) =>
   loss.isTroubled && !loss.sender.server.isRunning && !survivorsOf(loss).some((one) => loss.holders.includes(one));
 
-export const EXCUSES = {
-  '1 no survivor met the sender or doubted its address': (loss) =>
-    endedWithIt(loss) && !survivorsOf(loss).some((one) => one.met.has(loss.sender) || couldDoubt(one, loss.sender)),
+/** No survivor met the sender, each had a blind spot for each of its addresses, and one had this one. */
+function unseen(spot: (typeof BLIND_SPOTS)[keyof typeof BLIND_SPOTS]): Excuse {
+  return (loss) => {
+    const { fleet, sender } = loss;
+    const survivors = survivorsOf(loss);
+    if (!endedWithIt(loss) || survivors.some(({ met }) => met.has(sender))) return false;
+    const views = survivors.flatMap((survivor) =>
+      sender.addresses.map((address) => ({ fleet, survivor, sender, address })),
+    );
+    const spots = views.map((view) => Object.values(BLIND_SPOTS).find((applies) => applies(view)));
+    // The rarest one names the excuse.
+    const ranked = Object.values(BLIND_SPOTS).filter((one) => spots.includes(one));
+    return !spots.includes(undefined) && ranked.at(-1) === spot;
+  };
+}
 
-  '2 the sender went on after the seed had dropped it': (loss) => {
+export const EXCUSES: Record<string, Excuse> = {
+  ...Object.fromEntries(
+    Object.entries(BLIND_SPOTS).map(([name, spot]) => [`nobody met the sender, ${name}`, unseen(spot)]),
+  ),
+
+  'the sender went on after the seed had dropped it': (loss) => {
     const { fleet, sender, atMs } = loss;
     const lists = ({ addresses }: Replica['lookups'][number]) => addresses.includes(sender.address);
     const hasDropped = ({ lookups }: Replica) => {
@@ -54,12 +73,28 @@ export const EXCUSES = {
     return endedWithIt(loss) && neverReturned && fleet.replicas.some(hasDropped);
   },
 
-  '3 the subscriber ended before its gap was due': ({ fleet, subscriber, dueMs }) =>
+  'no seed listed the sender, and its address never refuses': (loss) =>
+    endedWithIt(loss) &&
+    loss.sender.server.isOff &&
+    !survivorsOf(loss).some(({ lookups }) => lookups.some(({ addresses }) => addresses.includes(loss.sender.address))),
+
+  'the sender was cut off for under 3 s, and replaced at once': (loss) => {
+    const { fleet, sender, atMs } = loss;
+    const noticedMs = (cutAt(sender, atMs)?.fromMs ?? sender.endMs) + NOTICED_MS;
+    const isSuccessor = ({ address, server }: Replica) =>
+      address === sender.address && server.startMs >= sender.endMs && server.startMs < noticedMs;
+    return endedWithIt(loss) && fleet.replicas.some(isSuccessor);
+  },
+
+  'the subscriber ended before its gap was due': ({ fleet, subscriber, dueMs }) =>
     (fleet.replicaOf(subscriber.process)?.stopMs ?? Number.POSITIVE_INFINITY) < dueMs,
 
-  '4 a broadcast was only in a killed server that was not cut off': ({ sent, holders, atMs, dueMs }) =>
+  'a broadcast was only in a server that was killed before another found it silent': ({ sent, holders, atMs, dueMs }) =>
     sent.kind === 'broadcast' &&
-    holders.every((one) => one.server.hasCrashed && one.endMs < dueMs && !wasCutOff(one, atMs)),
+    holders.every((one) => {
+      const cut = cutAt(one, atMs);
+      return one.server.hasCrashed && one.endMs < dueMs && (!cut || cut.untilMs < cut.fromMs + NOTICED_MS);
+    }),
 
-  '5 the user was offline': ({ sent, subscriber }) => sent.kind === 'sendToUser' && sent.calledMs <= subscriber.sinceMs,
-} satisfies Record<string, (loss: Loss) => boolean>;
+  'the user was offline': ({ sent, subscriber }) => sent.kind === 'sendToUser' && sent.calledMs <= subscriber.sinceMs,
+};

@@ -1,8 +1,7 @@
 /** Replicas and their browsers on a platform. It records what it did to each replica, and what the seed told each. */
-import type { Backend } from '../../../../src/backend/backend.js';
 import { createBackendMember } from '../../../../src/backend/member.js';
 import { aesGcm } from '../../../../src/cipher/aes-gcm.node.js';
-import { type Cluster, type ClusterOptions, createCluster } from '../../../../src/index.js';
+import { type Cluster, type ClusterOptions, createCluster, type Transport } from '../../../../src/index.js';
 import { socketTransport } from '../../../../src/transport/socket/socket.node.js';
 import { type Application, PORT, type Process, type Server, sleep } from '../application.js';
 import { type Outage, SimulatedBackend } from '../backends/simulated-backend.js';
@@ -48,6 +47,11 @@ export class Replica {
 
   get address(): string {
     return this.server.cluster.address;
+  }
+
+  /** What a seed lists for it. */
+  get addresses(): string[] {
+    return [this.address];
   }
 }
 
@@ -212,16 +216,20 @@ export class Fleet {
     const { server } = replica;
     const resolver = { lookupIp: async () => this.#resolve(replica), lookupSrv: async () => [] };
     const sockets = () => socketTransport({ bind: `${server.ip}:${PORT}`, resolver });
+    const create = (all: ClusterOptions) => {
+      recordLookups(all.transport, replica);
+      return createCluster(all);
+    };
     const cluster = await (this.hasDatabase
       ? createBackendMember(
-          this.#backendOf(replica),
+          this.database.adapter(server),
           {
             ...options,
             ...(setup.seed === 'relay' ? { cipher: aesGcm([new Uint8Array(32)]) } : { transport: sockets() }),
           },
-          createCluster,
+          create,
         )
-      : createCluster({ ...options, transport: sockets(), join: `app.test:${PORT}` }));
+      : create({ ...options, transport: sockets(), join: `app.test:${PORT}` }));
     app.log(`${server.name} is ${cluster.id} at ${cluster.address}`);
     cluster.on('joined', ({ member }) => replica.met.add(this.replicaOf(app.memberOf(member.id))));
     server.guard(async () => {
@@ -237,22 +245,16 @@ export class Fleet {
     const listed = this.replicas.filter(({ listed }) => listed.fromMs <= nowMs && nowMs < listed.untilMs);
     const shown = (nowMs < asking.blindUntilMs ? [asking] : listed).map(({ server }) => server.ip);
     if (this.#reservedIp) shown.push(this.#reservedIp);
-    const ips = this.setup.seed === 'list' ? LISTED : [...new Set(shown)];
-    asking.lookups.push({ atMs: nowMs, addresses: ips.map((ip) => `${ip}:${PORT}`) });
-    return ips;
+    return this.setup.seed === 'list' ? LISTED : [...new Set(shown)];
   }
+}
 
-  #backendOf({ server, lookups }: Replica): Backend {
-    const backend = this.database.adapter(server);
-    const connect: Backend['connect'] = async (options) => {
-      const database = await backend.connect(options);
-      const registered = async () => {
-        const entries = await database.registered();
-        lookups.push({ atMs: this.app.nowMs, addresses: entries.map(({ address }) => address) });
-        return entries;
-      };
-      return { ...database, registered };
-    };
-    return { ...backend, connect };
-  }
+/** Notes each successful lookup of the seed. A backend is read more often, but only these reach the protocol. */
+function recordLookups(transport: Transport, { server, lookups }: Replica): void {
+  const lookup = transport.lookup?.bind(transport) as NonNullable<Transport['lookup']>;
+  transport.lookup = (seed) => {
+    const found = lookup(seed);
+    found.then((addresses) => lookups.push({ atMs: server.nowMs, addresses })).catch(() => {});
+    return found;
+  };
 }
