@@ -103,3 +103,33 @@ test('a server warns of a silent address, but not a refusing one', async () => {
   await cluster.advance(60_000);
   expect(warnings).toHaveLength(1);
 });
+
+test.each([
+  ['never opens channels', 0],
+  // A documented limit: it has said that it has none.
+  ['opens channels while it is cut off', 0],
+  ['opens channels before it is cut off', 1],
+])('a worker that %s causes %i channel gaps by its end', async (fate, gaps) => {
+  const { cluster, members, subscribe } = await start(2);
+  const [server, worker] = members;
+  const room = await subscribe(server);
+  if (fate.includes('before')) await subscribe(worker);
+  cluster.partition(worker);
+  if (fate.includes('while')) createChannels(worker);
+  await cluster.advance(40_000);
+  room.gaps = 0;
+  await cluster.crash(worker);
+  await cluster.advance(60_000);
+  expect([room.gaps, server.stats().broadcastGaps]).toEqual([gaps, 1]);
+});
+
+test('a worker without channels causes no channel gap at its removal', async () => {
+  const { cluster, members, subscribe } = await start(2);
+  const [server, worker] = members;
+  const room = await subscribe(server);
+  cluster.partition(worker);
+  await cluster.advance(40_000);
+  server.forget(worker.id);
+  await cluster.advance(1000);
+  expect([room.gaps, server.stats().broadcastGaps]).toEqual([0, 1]);
+});

@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames a2408e0e8d7f3ea7, told 62482707, counters bfe73939"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames b8370250bfffe6e5, told ecd282b4, counters 14128e94"`);
 });
 
 test('Go peers among members', () => {

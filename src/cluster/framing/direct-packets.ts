@@ -16,8 +16,8 @@ interface Owner {
   receive(bytes: Uint8Array, from: MemberRow): string | undefined;
   /** Packets to a member may have been lost. Not every loss is reported. */
   interrupted(id: MemberId): void;
-  /** A server that was silent has ended. */
-  ended?(): void;
+  /** A server that was silent has ended. It has no id if we never met it. */
+  ended?(id: MemberId | undefined): void;
 }
 
 /** A member has at most one. */
@@ -36,7 +36,7 @@ export class DirectPackets {
     this.#core = shell.core as Core;
     this.#framer = shell.framer as Framer;
     this.#framer.direct = this;
-    this.#detach = shell.extend({ perform: (effect) => effect.type === 'server-ended' && owner.ended?.() });
+    this.#detach = shell.extend({ perform: (effect) => effect.type === 'server-ended' && owner.ended?.(effect.id) });
   }
 
   /** Whether this member's own link may be the cause of its peers' silence. */
@@ -63,6 +63,11 @@ export class DirectPackets {
       if (error) for (const id of to) this.owner.interrupted(id);
     };
     this.#framer.send(addresses, { type: 'direct', from: members.self.id, isBare, frames, compress }, true, done);
+  }
+
+  /** Sends the messages and requests that wait for the end of this turn. */
+  flush(): void {
+    this.#shell.input({ type: 'turn-over' });
   }
 
   overdue(id: MemberId): void {

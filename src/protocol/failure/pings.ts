@@ -137,7 +137,6 @@ export class Pings {
       if (alive) this.verify(row, undefined, ['datagram', 'reliable']);
     });
     context.send(row, { type: 'ping', seq, from: context.self.id, news: [] }, reliable);
-    if (reliable) context.connections.pinged(row, seq);
   }
 
   send(row: MemberRow, seq: number, reliable: boolean, type: 'ping' | 'ack' = 'ping'): void {

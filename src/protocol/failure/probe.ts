@@ -32,7 +32,7 @@ interface ProbeContext extends Context {
   /** Told when the first UDP ping timed out, but the target (`datagram`) or a helper (`any`) acknowledged later. */
   readonly paths: { doubt(row: MemberRow, path: 'datagram' | 'any'): void };
   readonly suspicion: Pick<SuspicionTable, 'suspect' | 'refused'>;
-  readonly doubts?: { silent(row: MemberRow): void };
+  readonly doubts?: { readonly servers: { silent(row: MemberRow): void } };
 }
 
 /** Runs this member's probes, at most one at a time for each target. */
@@ -243,7 +243,7 @@ class ProbeRound implements PendingAck {
     }
     suspicion.suspect(row, this.#nacked, this.evidence);
     if (this.#refusedMs !== undefined) suspicion.refused(row, this.#isHard);
-    else if (!this.wasClosed) context.doubts?.silent(row);
+    else if (!this.wasClosed) context.doubts?.servers.silent(row);
   }
 }
 

@@ -1,2 +1,2 @@
 /** See `trace.ts`; written by `npx vitest run test/protocol/trace.sim.test.ts -u`. */
-export const TRACE_HASH = 'aa2078b9d085db49';
+export const TRACE_HASH = '77cbb7ba41b88998';

@@ -1,0 +1,203 @@
+/**
+ * The native servers in the member table that are in doubt (see `doubts.ts`). A doubt begins with a failed probe or
+ * the server's death, unless it has refused a connection since we last heard it. We dial it from its death on.
+ *
+ * | the doubt ends when | a loss is reported |
+ * |---|---|
+ * | the server returns | no, because links and the tree report what was missed |
+ * | its address refuses, or the seed drops it once it is dead | if a probe or a dial has found it silent |
+ * | it leaves | unless it had left before we found it silent |
+ * | a successor has its address | if the silence began before that one started, or we met that one over 5 s late |
+ * | a new process has its id | yes |
+ * | it is removed from the table | yes |
+ *
+ * | the server | is dialled | with a lookup of the seeds |
+ * |---|---|---|
+ * | has been listed by a seed, or is on the relay | every 30 s | yes |
+ * | was never listed | every 30 s, or after a thirtieth of its silence if that is longer | no |
+ */
+import type { MemberId } from '../../base/member-id.js';
+import { isBehindDatabase, sharesPart } from '../addresses.js';
+import type { Pings } from '../failure/pings.js';
+import { checkDropped, DIAL_MS, type Doubt, type DoubtContext, incarnationMs, isListed, SKEW_MS } from './doubt.js';
+import type { Opinion } from './members.js';
+import { isActive, type MemberRow } from './row.js';
+
+/** The pause between dials is the silence divided by this. Source: it grows from 15 minutes on, and three days take 200. */
+const SILENCE_PER_PAUSE = 30;
+
+export interface ServersContext extends DoubtContext {
+  readonly pings: Pick<Pings, 'pingDead'>;
+  readonly health: { readonly score: number };
+}
+
+interface ServerDoubt extends Doubt {
+  readonly row: MemberRow;
+  isDialled?: true;
+}
+
+export class DoubtedServers {
+  /** The member table bounds these, because a removal ends a doubt. */
+  readonly #open = new Map<MemberId, ServerDoubt>();
+  /** When a server last refused a connection, or its doubt ended with the server. */
+  readonly #endedMs = new WeakMap<MemberRow, number>();
+  /** The incarnation with which a server in doubt has returned. */
+  readonly #returned = new WeakMap<MemberRow, bigint>();
+  /** The servers that a seed has listed. */
+  readonly #listed = new WeakSet<MemberRow>();
+
+  constructor(
+    private readonly context: ServersContext,
+    private readonly report: (row: MemberRow) => void,
+  ) {}
+
+  /** Our probe of a member has failed, and no connection was refused. */
+  silent(row: MemberRow): void {
+    this.#doubt(row, this.context.nowMs);
+  }
+
+  isSilentAt(address: string): boolean {
+    return this.#at(address).some(({ silentMs }) => silentMs !== undefined);
+  }
+
+  refused(address: string): void {
+    const { members, nowMs } = this.context;
+    for (const row of members.atAddress(address)) this.#endedMs.set(row, nowMs);
+    for (const doubt of this.#at(address)) this.#end(doubt);
+  }
+
+  /** A server's row is new, or has a new state or incarnation. */
+  changed(row: MemberRow, previous: string): void {
+    if (previous === 'unknown' && isListed(this.context, row.address)) this.#listed.add(row);
+    if (row.state === 'dead') {
+      if (previous === 'alive' || previous === 'suspect') this.#died(row);
+    } else if (row.state === 'leaving') this.#left(row);
+    else if (row.state === 'alive') this.#responded(row);
+  }
+
+  /**
+   * A claim about a member is about to be merged. A process that returns refutes with an incarnation above its version,
+   * and a new one with the same id does not. Once it is back, a higher version is only a change of its record.
+   */
+  claimed(row: MemberRow, { state, incarnation, version = 0n }: Opinion): void {
+    if (state !== 'alive' || version < incarnation) return;
+    const doubt = this.#open.get(row.id);
+    if (doubt && incarnation > row.incarnation) this.#end(doubt, true);
+    else if (version === this.#returned.get(row)) {
+      this.#returned.delete(row);
+      this.report(row);
+    }
+  }
+
+  removed(row: MemberRow): void {
+    const doubt = this.#open.get(row.id);
+    if (doubt) this.#end(doubt, true);
+  }
+
+  /** The end of a server is being reported, so its doubt needs no report of its own. */
+  reported(row: MemberRow): void {
+    const doubt = this.#open.get(row.id);
+    if (doubt) this.#end(doubt, false);
+  }
+
+  /** A lookup of a seed has succeeded. */
+  lookedUp(): void {
+    const { context } = this;
+    for (const row of context.members.natives()) if (isListed(context, row.address)) this.#listed.add(row);
+    for (const doubt of this.#open.values()) {
+      const { row, address } = doubt;
+      if (isListed(context, address)) this.#listed.add(row);
+      if (this.#wasListed(row) && checkDropped(context, doubt, () => this.#isOpen(doubt)) && !isActive(row))
+        this.#end(doubt);
+    }
+  }
+
+  /** Every member on the relay has registered at the backend. */
+  #wasListed(row: MemberRow): boolean {
+    return this.#listed.has(row) || isBehindDatabase(row.address);
+  }
+
+  #at(address: string): ServerDoubt[] {
+    return [...this.#open.values()].filter((doubt) => sharesPart(doubt.address, address));
+  }
+
+  #isOpen(doubt: ServerDoubt): boolean {
+    return this.#open.get(doubt.row.id) === doubt;
+  }
+
+  #doubt(row: MemberRow, silentMs: number | undefined): void {
+    const { context } = this;
+    const { members, self } = context;
+    // Our predecessor at this address ended before we started.
+    if (row.dialect !== 'native' || this.#open.has(row.id) || sharesPart(row.address, self.address)) return;
+    if (Math.ceil(this.#endedMs.get(row) ?? Number.NEGATIVE_INFINITY) >= row.lastReceivedMs) return;
+    context.assert(members.get(row.id) === row, 'a server in doubt is in the member table');
+    const doubt = { row, address: row.address, silentMs };
+    this.#open.set(row.id, doubt);
+    // The table may still have its predecessor as alive.
+    const isLater = (other: MemberRow) => other.incarnation > row.incarnation || other.sinceMs > row.sinceMs;
+    const successor = members.atAddress(row.address).find((one) => one.state === 'alive' && !one.via && isLater(one));
+    if (successor) this.#replaced(doubt, successor);
+  }
+
+  #died(row: MemberRow): void {
+    this.#doubt(row, undefined);
+    const doubt = this.#open.get(row.id);
+    if (!doubt || doubt.isDialled) return;
+    doubt.isDialled = true;
+    this.#watch(doubt);
+    this.context.seeds.refresh();
+  }
+
+  /** If it had left before we found it silent, only the news was late. */
+  #left(row: MemberRow): void {
+    const doubt = this.#open.get(row.id);
+    if (doubt) this.#end(doubt, incarnationMs(this.context, row) >= (doubt.silentMs ?? Number.NEGATIVE_INFINITY));
+  }
+
+  #responded(row: MemberRow): void {
+    this.#endedMs.delete(row);
+    if (this.#open.delete(row.id)) this.#returned.set(row, row.incarnation);
+    for (const doubt of this.#at(row.address)) this.#replaced(doubt, row);
+  }
+
+  /**
+   * After a quick restart nobody is refused, and the successor explains the silence. If we met it late, we may have
+   * been away ourselves, and have noticed the silence late too.
+   */
+  #replaced(doubt: ServerDoubt, successor: MemberRow): void {
+    const startMs = incarnationMs(this.context, successor);
+    const { silentMs = doubt.row.stateMs } = doubt;
+    this.#end(doubt, silentMs < startMs || successor.sinceMs > startMs + SKEW_MS);
+  }
+
+  /** Dials now, and again for as long as the doubt lasts. */
+  #watch(doubt: ServerDoubt): void {
+    const { context } = this;
+    const { row, address, silentMs = context.nowMs } = doubt;
+    const again = () => {
+      if (!this.#isOpen(doubt)) return;
+      // Only a new connection can be refused. A stalled one would take the ping, and fail minutes later.
+      context.emit({ type: 'renew', address, close: true });
+      this.#watch(doubt);
+      if (this.#wasListed(row)) context.seeds.refresh();
+    };
+    const slowMs = this.#wasListed(row) ? 0 : (context.nowMs - silentMs) / SILENCE_PER_PAUSE;
+    context.schedule(0, () => this.#isOpen(doubt) && this.#dial(doubt));
+    context.schedule(Math.max(DIAL_MS, slowMs), again);
+  }
+
+  #dial(doubt: ServerDoubt): void {
+    const { health, nowMs, pings, timing } = this.context;
+    pings.pingDead(doubt.row, true, timing.probeIntervalMs * (1 + health.score), () => {
+      doubt.silentMs ??= nowMs;
+    });
+  }
+
+  #end(doubt: ServerDoubt, mayHaveLost = doubt.silentMs !== undefined): void {
+    if (!this.#isOpen(doubt)) return;
+    this.#open.delete(doubt.row.id);
+    this.#endedMs.set(doubt.row, this.context.nowMs);
+    if (mayHaveLost) this.report(doubt.row);
+  }
+}
