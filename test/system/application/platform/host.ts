@@ -32,7 +32,7 @@ export class World {
 
   /** The latest host with an address. */
   find(ip: string): Host | undefined {
-    return this.hosts.filter((host) => host.ip === ip).at(-1);
+    return this.hosts.filter((host) => host.ip === ip || host.secondIp === ip).at(-1);
   }
 
   passes(from: Host, to: Host): boolean {
@@ -77,6 +77,11 @@ export class Host extends EventLoop {
     this.index = world.hosts.push(this) - 1;
     this.hostname = name;
     this.ip = `127.77.${Math.floor(this.index / 250)}.${1 + (this.index % 250)}`;
+  }
+
+  /** As an IPv6 address beside the first. Only a dual-stack DNS reveals it. */
+  get secondIp(): string {
+    return this.ip.replace('127.77.', '127.78.');
   }
 
   /** Limits the bandwidth in each direction. `undefined` removes the limit. */

@@ -1,5 +1,5 @@
 /** Why a server that never met a cut-off sender could not tell from its seed that one had run at an address. */
-import type { Fleet, Replica } from './fleet.js';
+import type { Fleet, Pod, Replica } from './fleet.js';
 
 const DIAL_MS = 30_000;
 const MINUTE_MS = 60_000;
@@ -77,5 +77,24 @@ export const BLIND_SPOTS = {
         addresses.includes(address) && server.startMs >= sender.endMs && server.startMs < untilMs,
     );
   },
-  //NEW
+
+  'whose address had refused, and which ended within 90 s': (view) => {
+    const { fleet, sender, address } = view;
+    const { startMs } = sender.server;
+    const hasRefused = ({ addresses, host, endMs }: Pod) =>
+      addresses.includes(address) && !host.isOff && endMs <= startMs;
+    return wasListedBefore(view) && fleet.pods.some(hasRefused) && livedUnder(view, MINUTE_MS + DIAL_MS);
+  },
+
+  'which lived only in the minute after the seed had dropped its address': (view) =>
+    lookupsOf(view).some(
+      ({ atMs, lists }, at, all) =>
+        !lists &&
+        all[at - 1]?.lists &&
+        atMs <= (sightingOf(view)?.atMs ?? 0) &&
+        view.sender.endMs < atMs + MINUTE_MS + SILENT_MS,
+    ),
+
+  'which only a new server saw, beside an older one': ({ survivor, sender }) =>
+    hasElder(survivor, sender.endMs - DIAL_MS) && sender.endMs < survivor.server.startMs + MINUTE_MS + SILENT_MS,
 } satisfies Record<string, (view: View) => boolean>;

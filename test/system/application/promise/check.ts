@@ -2,8 +2,9 @@
 import { Application, Server } from '../application.js';
 import { run } from '../simulate.js';
 import { DUE_MS, EXCUSES, type Loss } from './excuses.js';
-import { Fleet, type Replica, SKEW_MS } from './fleet.js';
+import { Fleet, type Replica, type Setup, SKEW_MS } from './fleet.js';
 import { KNOWN_GAPS } from './known-gaps.js';
+import { PLATFORM_DAYS } from './platform-days.js';
 import { blind, crash, faultsOf, ORDINARY, type Situation, startAll } from './situations.js';
 import { type Sent, type Subscriber, Traffic } from './traffic.js';
 
@@ -40,14 +41,15 @@ class Check {
   constructor(
     seed: number,
     private readonly counts: Counts,
+    fixed: Partial<Setup> | undefined,
   ) {
     this.app = new Application(seed, { workloads: [Traffic] });
-    this.fleet = new Fleet(this.app);
+    this.fleet = new Fleet(this.app, fixed);
     this.traffic = Object.assign(this.app.workload(Traffic), { fleet: this.fleet });
   }
 
   get #settleMs(): number {
-    return DUE_MS + (this.fleet.hasDatabase ? REGISTERED_MS : this.fleet.setup.lagMs);
+    return DUE_MS + (this.fleet.hasDatabase ? REGISTERED_MS : this.fleet.staleMs);
   }
 
   /** Some clusters are older than their caches when the situations begin. */
@@ -64,7 +66,8 @@ class Check {
     const fromMs = app.nowMs;
     app.log(`=== ${name}`);
     await situation(fleet);
-    if (!(name in ORDINARY)) this.#troubles.push({ fromMs, untilMs: app.nowMs + this.#settleMs });
+    if (!(name in ORDINARY || name in PLATFORM_DAYS))
+      this.#troubles.push({ fromMs, untilMs: app.nowMs + this.#settleMs });
     await fleet.wait(0, 20_000);
   }
 
@@ -153,9 +156,9 @@ class Check {
   }
 }
 
-function scenario(play: (check: Check) => Promise<void>): (seed: number, counts: Counts) => Promise<void> {
-  return (seed, counts) => {
-    const check = new Check(seed, counts);
+function scenario(play: (check: Check) => Promise<void>, fixed?: Partial<Setup>) {
+  return (seed: number, counts: Counts): Promise<void> => {
+    const check = new Check(seed, counts, fixed);
     return run(check.app, () => play(check));
   };
 }
@@ -177,6 +180,21 @@ export const ordinaryDay = scenario(async (check) => {
   await check.finish();
   check.limitGaps(() => 0);
 });
+
+/** The seeds take these days in turn. A worker that may have been cut off causes one gap, and none in channels. */
+export function platformDay(seed: number, counts: Counts): Promise<void> {
+  const days = Object.entries(PLATFORM_DAYS);
+  const [name, { setup, situation }] = days[seed % days.length] as (typeof days)[number];
+  const day = scenario(async (check) => {
+    await check.begin();
+    await check.play(name, situation);
+    await check.finish();
+    check.limitGaps(({ kind }) => (kind === 'broadcast' ? check.fleet.vanishedWorkers : 0));
+  }, setup);
+  return day(seed, counts).catch((cause) => {
+    throw new Error(`${name}: ${cause.message}`, { cause });
+  });
+}
 
 /** `kill -9` causes one gap in channels and inboxes. If the address does not refuse, it causes one more everywhere. */
 export const dayWithCrash = scenario(async (check) => {

@@ -1,6 +1,7 @@
-/** The gaps that 0.7.0 has on ordinary days. No others are allowed there. */
+/** The needless gaps of ordinary days. No others are allowed there, except one for each worker that vanishes. */
 import { Server } from '../application.js';
-import type { Fleet } from './fleet.js';
+import { hasElder } from './blind-spots.js';
+import type { Fleet, Pod, Replica } from './fleet.js';
 import type { Gap, Subscriber } from './traffic.js';
 
 /** How far back a gateway must know the broadcasts to resume a leaf. */
@@ -10,15 +11,38 @@ const JOIN_MS = 1000;
 /** The browsers of the replica that it replaces have moved within this time. */
 const MOVED_MS = 15_000;
 
+/** A dial that begins so shortly before a deletion may get no response. */
+const DIAL_MS = 10;
+/** A silent address is reported within this time after DNS has dropped it. */
+const REPORTED_MS = 45_000;
+
+/** Whether a server saw an address of a pod only after the deletion, and had no older server to leave it to. */
+function sawOnlyDeleted(server: Replica, pod: Pod, address: string, staleMs: number): boolean {
+  const at = server.lookups.findIndex(({ addresses }) => addresses.includes(address));
+  const seenMs = server.lookups[at]?.atMs ?? 0;
+  const isMet = [...server.met].some((one) => one === pod && one.address === address);
+  return at > 0 && seenMs > pod.endMs - DIAL_MS && !isMet && !hasElder(server, pod.endMs + staleMs);
+}
+
 export const KNOWN_GAPS = {
+  'a server first saw a pod after its deletion': ({ atMs, of }, _, { pods, replicas, staleMs }) =>
+    of === undefined &&
+    pods.some(
+      (pod) =>
+        pod.host.isOff &&
+        atMs > pod.endMs &&
+        atMs < pod.endMs + staleMs + REPORTED_MS &&
+        replicas.some((one) => pod.addresses.some((address) => sawOnlyDeleted(one, pod, address, staleMs))),
+    ),
+
   'a leaf returned to a new gateway': ({ at, atMs }, { process, sinceMs, returnsMs }) =>
     !(process instanceof Server) &&
     at.server.startMs > Math.max(sinceMs, atMs - RECORD_MS) &&
     returnsMs.some((ms) => Math.abs(atMs - ms) < 1),
 
-  'the channels of a replica began before it could join': ({ atMs }, { kind }, { setup, app }) =>
+  'the channels of a replica began before it could join': ({ atMs }, { kind }, { staleMs, app }) =>
     kind !== 'broadcast' &&
-    setup.lagMs > 0 &&
+    staleMs > 0 &&
     app.servers.some(
       ({ startMs, joinedMs }) => joinedMs > startMs + JOIN_MS && atMs >= joinedMs && atMs < joinedMs + MOVED_MS,
     ),

@@ -157,6 +157,16 @@ const FAULTS = {
 } satisfies Record<string, Situation>;
 
 const DNS_FAULTS = {
+  /** Its address refuses connections until it starts. */
+  async cutAfterCrashLoop(fleet) {
+    const pod = fleet.addCrashingPod();
+    await aWhile(fleet);
+    const replica = fleet.startIn(pod);
+    const heal = fleet.cut(replica);
+    await Promise.all([visit(fleet, replica), fleet.wait(30_000, 150_000)]);
+    await end(fleet, replica);
+    heal();
+  },
   async readyBeforeItMeets(fleet) {
     if (fleet.running.length > 4) return;
     const replica = fleet.start();

@@ -1,7 +1,7 @@
 /** Every process sends and subscribes through the public API. This records what was accepted, received and reported. */
 import type { Subscription } from '../../../../src/client/index.js';
 import type { GatewayInput } from '../../../../src/gateway/gateway.js';
-import { defineMessage } from '../../../../src/index.js';
+import { defineMessage, defineRequest } from '../../../../src/index.js';
 import { createChannels } from '../../../../src/modules/channel/index.js';
 import { type Application, type Browser, Member, type Process, Server, sleep, type Workload } from '../application.js';
 import { BLUE, type Fleet, type Replica } from './fleet.js';
@@ -12,6 +12,8 @@ const TYPES = {
   broadcast: defineMessage<number>('news'),
 };
 const ROOM = 'room';
+/** What a script asks a server. */
+export const STATUS = defineRequest<null, boolean>('status');
 
 export type Kind = keyof typeof TYPES;
 
@@ -115,6 +117,7 @@ export class Traffic implements Workload {
       app.log(`${member.name}: ${app.memberOf(id)?.name} is ${state}`),
     );
     if (member instanceof Server) {
+      cluster.handle(STATUS, () => true);
       void this.#subscribe(member, () => member.channels.subscribe(ROOM));
       const replica = this.fleet.replicaOf(member) as Replica;
       while (replica.readyMs > member.nowMs) await sleep(50);
