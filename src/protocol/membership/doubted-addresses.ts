@@ -62,8 +62,7 @@ export class DoubtedAddresses {
     const { nowMs } = this.context;
     for (const doubt of this.#at(address)) {
       doubt.refusedMs = nowMs;
-      if (!doubt.hasEvidence) doubt.silentMs = undefined;
-      else if (isAfterBoot(doubt, nowMs)) this.#end(doubt, true);
+      if (doubt.hasEvidence && isAfterBoot(doubt, nowMs)) this.#end(doubt, true);
     }
   }
 

@@ -132,7 +132,8 @@ describe('a server in its first minute', () => {
   ) {
     let isListed = false;
     const lookUp = (_: string, member: number) => (isListed && member > 4 ? ['m0', 'm3'] : ['m0']);
-    const cluster = start(seed, { lookUp });
+    // A suspect stays one for the whole minute.
+    const cluster = start(seed, { lookUp, timing: { suspicionMult: 120 } });
     const { sim, gaps } = cluster;
     const young = sim.addMember();
     sim.join(young, 'app');
@@ -159,6 +160,13 @@ describe('a server in its first minute', () => {
       for (const member of [0, 1, 2]) sim.leave(member);
     });
     expect(gaps).toEqual([undefined]);
+  });
+
+  test('reports it if the older servers are suspects', 5, (seed) => {
+    const gaps = seeAlone(seed, 40_000, ({ sim }) => {
+      for (const member of [0, 1, 2]) sim.crash(member, 'silent');
+    });
+    expect(gaps).toContain(undefined);
   });
 
   test('reports it if the older servers cannot tell it', 5, (seed) => {
