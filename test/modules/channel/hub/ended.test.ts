@@ -43,6 +43,17 @@ test('its link to another hub restores the gap', () => {
 
 test('a hub forgets a server that is removed', () => {
   const { mesh, gapsAtEndOf } = start();
-  mesh.removed('worker');
+  mesh.plain.removed('worker');
   expect(gapsAtEndOf('worker')).toBe(1);
+});
+
+test.each([
+  ['had not responded to us', 'failed', 0],
+  ['had responded to us as a hub', 'hub', 1],
+] as const)('told by a peer of a plain server that %s', (_, result, gaps) => {
+  const { mesh, other, gapsAtEndOf } = start();
+  probe(other, 'script', 'plain');
+  probe(mesh, 'script', result);
+  mesh.gone('script', true);
+  expect(gapsAtEndOf('script')).toBe(gaps);
 });

@@ -37,7 +37,7 @@ const OPS: Op[] = [
 ];
 const HEADER = { session: 1, echo: 0xfedc_ba98, epoch: 7, offset: 2 ** 33, ack: 128, time: TIME };
 const encoder = new FrameCodec();
-const { inboxes: _, direct: __, context: _context, ...LAYOUTS_0_2 } = LAYOUTS;
+const { inboxes: _, direct: __, context: _context, plain: _plain, ...LAYOUTS_0_2 } = LAYOUTS;
 const hex = (value: Uint8Array) => Buffer.from(value).toString('hex');
 const frameOf = (ops: Uint8Array[], isCurrent = true, wantsAck = false, codec = encoder) =>
   codec.frame({ ...HEADER, isCurrent, wantsAck, isLoose: false, isMissing: false }, ops);

@@ -11,7 +11,7 @@ export interface Sent extends Frame {
   readonly isDirect: boolean;
 }
 
-const { direct: _, context: _context, ...LAYOUTS_0_3 } = LAYOUTS;
+const { direct: _, context: _context, plain: _plain, ...LAYOUTS_0_3 } = LAYOUTS;
 const codec = new FrameCodec();
 
 /** Linked hubs, each with one subscriber in `room`. */

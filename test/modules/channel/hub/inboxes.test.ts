@@ -4,7 +4,7 @@ import { FrameCodec, LAYOUTS } from '../../../../src/modules/channel/hub/frames.
 import { INBOX } from '../../../../src/subscriptions/port.js';
 import { World } from './world.js';
 
-const { inboxes: _, direct: __, context: _context, ...LAYOUTS_0_2 } = LAYOUTS;
+const { inboxes: _, direct: __, context: _context, plain: _plain, ...LAYOUTS_0_2 } = LAYOUTS;
 const channel = `${INBOX}lovelace`;
 
 test.each([

@@ -66,10 +66,9 @@ export const PLATFORM_DAYS: Record<string, { setup: Partial<Setup>; situation: S
   'a script on the relay that exits': {
     setup: { seed: 'relay' },
     async situation(fleet) {
-      const ask = fleet.running.map(({ server }) => server.cluster.id);
       const script = await fleet.startWorker(undefined, async (cluster) => {
-        await cluster.waitFor({ members: ask.length + 1 });
-        await cluster.request(fleet.oneOf(...ask), STATUS, null);
+        const servers = cluster.members().filter(({ id, via }) => id !== cluster.id && !via);
+        await cluster.request(fleet.oneOf(...servers).id, STATUS, null);
       });
       script.kill();
       fleet.vanishedWorkers++;
