@@ -67,7 +67,9 @@ export const EXCUSES: Record<string, Excuse> = {
     const lists = ({ addresses }: Replica['lookups'][number]) => addresses.includes(sender.address);
     const hasDropped = ({ lookups }: Replica) => {
       const before = lookups.filter((one) => one.atMs <= atMs);
-      return before.some(lists) && !before.slice(-1).some(lists);
+      // An older cache may list it once more.
+      const latest = before.filter((one) => one === before.at(-1) || one.atMs >= sender.listed.untilMs);
+      return before.some(lists) && !latest.every(lists);
     };
     const neverReturned = sender.cuts.some(({ fromMs, untilMs }) => fromMs <= atMs && untilMs >= sender.endMs);
     return endedWithIt(loss) && neverReturned && fleet.replicas.some(hasDropped);
@@ -80,10 +82,11 @@ export const EXCUSES: Record<string, Excuse> = {
 
   'the sender was cut off for under 3 s, and replaced at once': (loss) => {
     const { fleet, sender, atMs } = loss;
-    const noticedMs = (cutAt(sender, atMs)?.fromMs ?? sender.endMs) + NOTICED_MS;
+    const noticedMs = (cutAt(sender, atMs)?.fromMs ?? Number.NEGATIVE_INFINITY) + NOTICED_MS;
     const isSuccessor = ({ address, server }: Replica) =>
       address === sender.address && server.startMs >= sender.endMs && server.startMs < noticedMs;
-    return endedWithIt(loss) && fleet.replicas.some(isSuccessor);
+    // Channels still report the lost link.
+    return loss.sent.kind === 'broadcast' && endedWithIt(loss) && fleet.replicas.some(isSuccessor);
   },
 
   'the subscriber ended before its gap was due': ({ fleet, subscriber, dueMs }) =>

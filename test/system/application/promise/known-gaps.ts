@@ -16,12 +16,22 @@ const DIAL_MS = 10;
 /** A silent address is reported within this time after DNS has dropped it. */
 const REPORTED_MS = 45_000;
 
+type Lookup = Replica['lookups'][number];
+
 /** Whether a server saw an address of a pod only after the deletion, and had no older server to leave it to. */
 function sawOnlyDeleted(server: Replica, pod: Pod, address: string, staleMs: number): boolean {
   const at = server.lookups.findIndex(({ addresses }) => addresses.includes(address));
   const seenMs = server.lookups[at]?.atMs ?? 0;
   const isMet = [...server.met].some((one) => one === pod && one.address === address);
   return at > 0 && seenMs > pod.endMs - DIAL_MS && !isMet && !hasElder(server, pod.endMs + staleMs);
+}
+
+/** Stale DNS listed no other replica that runs. */
+function beganAlone({ server, lookups, addresses }: Replica): boolean {
+  const isOwn = (address: string) => addresses.includes(address);
+  return (
+    server.joinedMs > server.startMs + JOIN_MS || (server.startMs > JOIN_MS && !!lookups[0]?.addresses.every(isOwn))
+  );
 }
 
 export const KNOWN_GAPS = {
@@ -40,10 +50,17 @@ export const KNOWN_GAPS = {
     at.server.startMs > Math.max(sinceMs, atMs - RECORD_MS) &&
     returnsMs.some((ms) => Math.abs(atMs - ms) < 1),
 
-  'the channels of a replica began before it could join': ({ atMs }, { kind }, { staleMs, app }) =>
+  'the channels of a replica began before it could join': ({ atMs }, { kind }, { staleMs, replicas }) =>
     kind !== 'broadcast' &&
     staleMs > 0 &&
-    app.servers.some(
-      ({ startMs, joinedMs }) => joinedMs > startMs + JOIN_MS && atMs >= joinedMs && atMs < joinedMs + MOVED_MS,
-    ),
+    replicas.some((one) => beganAlone(one) && atMs >= one.server.joinedMs && atMs < one.server.joinedMs + MOVED_MS),
+
+  'an older cache omitted a booting pod that was still silent': ({ atMs, of }, _, { pods, replicas, setup }) => {
+    const hadPod = (address: string) => pods.some((one) => one.addresses.includes(address) && one.host.startMs < atMs);
+    const omits = (now: Lookup, at: number, all: Lookup[]) =>
+      atMs > now.atMs &&
+      atMs < now.atMs + REPORTED_MS &&
+      all[at - 1]?.addresses.some((address) => !now.addresses.includes(address) && !hadPod(address));
+    return setup.caches > 0 && of === undefined && replicas.some(({ lookups }) => lookups.some(omits));
+  },
 } satisfies Record<string, (gap: Gap, subscriber: Subscriber, fleet: Fleet) => boolean>;
