@@ -31,6 +31,12 @@ export interface ServersContext extends DoubtContext {
   readonly health: { readonly score: number };
 }
 
+interface Owner {
+  report(row: MemberRow): void;
+  /** A server is back, after a silence that we noticed at `silentMs`. */
+  returned(row: MemberRow, silentMs: number): void;
+}
+
 interface ServerDoubt extends Doubt {
   readonly row: MemberRow;
   isDialled?: true;
@@ -48,7 +54,7 @@ export class DoubtedServers {
 
   constructor(
     private readonly context: ServersContext,
-    private readonly report: (row: MemberRow) => void,
+    private readonly owner: Owner,
   ) {}
 
   /** Our probe of a member has failed, and no connection was refused. */
@@ -85,7 +91,7 @@ export class DoubtedServers {
     if (doubt && incarnation > row.incarnation) this.#end(doubt, true);
     else if (version === this.#returned.get(row)) {
       this.#returned.delete(row);
-      this.report(row);
+      this.owner.report(row);
     }
   }
 
@@ -157,7 +163,12 @@ export class DoubtedServers {
 
   #responded(row: MemberRow): void {
     this.#endedMs.delete(row);
-    if (this.#open.delete(row.id)) this.#returned.set(row, row.incarnation);
+    const own = this.#open.get(row.id);
+    if (own) {
+      this.#open.delete(row.id);
+      this.#returned.set(row, row.incarnation);
+      this.owner.returned(row, own.silentMs ?? this.context.nowMs);
+    }
     for (const doubt of this.#at(row.address)) this.#replaced(doubt, row);
   }
 
@@ -198,6 +209,6 @@ export class DoubtedServers {
     if (!this.#isOpen(doubt)) return;
     this.#open.delete(doubt.row.id);
     this.#endedMs.set(doubt.row, this.context.nowMs);
-    if (mayHaveLost) this.report(doubt.row);
+    if (mayHaveLost) this.owner.report(doubt.row);
   }
 }
