@@ -27,11 +27,11 @@ function sawOnlyDeleted(server: Replica, pod: Pod, address: string, staleMs: num
 }
 
 /** Stale DNS listed no other replica that runs. */
-function beganAlone({ server, lookups, addresses }: Replica): boolean {
-  const isOwn = (address: string) => addresses.includes(address);
-  return (
-    server.joinedMs > server.startMs + JOIN_MS || (server.startMs > JOIN_MS && !!lookups[0]?.addresses.every(isOwn))
-  );
+function beganAlone(replica: Replica, all: readonly Replica[]): boolean {
+  const { startMs, joinedMs } = replica.server;
+  const others = all.filter((one) => one !== replica && one.server.startMs < startMs && one.endMs > startMs);
+  const isListed = ({ addresses }: Replica) => addresses.some((one) => replica.lookups[0]?.addresses.includes(one));
+  return joinedMs > startMs + JOIN_MS || (others.length > 0 && !others.some(isListed));
 }
 
 export const KNOWN_GAPS = {
@@ -53,7 +53,9 @@ export const KNOWN_GAPS = {
   'the channels of a replica began before it could join': ({ atMs }, { kind }, { staleMs, replicas }) =>
     kind !== 'broadcast' &&
     staleMs > 0 &&
-    replicas.some((one) => beganAlone(one) && atMs >= one.server.joinedMs && atMs < one.server.joinedMs + MOVED_MS),
+    replicas.some(
+      (one) => beganAlone(one, replicas) && atMs >= one.server.joinedMs && atMs < one.server.joinedMs + MOVED_MS,
+    ),
 
   'an older cache omitted a booting pod that was still silent': ({ atMs, of }, _, { pods, replicas, setup }) => {
     const hadPod = (address: string) => pods.some((one) => one.addresses.includes(address) && one.host.startMs < atMs);
