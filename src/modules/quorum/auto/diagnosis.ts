@@ -53,6 +53,11 @@ export class Diagnosis {
           (missingOf(pilot.latestView()?.configuration) ?? missingOf(pilot.voterSet(origin)))
         : undefined;
     this.missing = missing;
+    if (pilot.options.isLeaf) {
+      // Its own link is the likely cause, and a page can recover nothing.
+      this.problem = missing && 'no majority of the voters has responded to this leaf, so it is granted nothing';
+      return;
+    }
     const waits =
       isCandidate && recovers && before ? `It does not recover by itself yet: ${pilot.rollCall.problem}. ` : '';
     this.problem =

@@ -12,6 +12,7 @@ export interface PilotOptions extends FoundingOptions {
   readonly boot: string;
   /** Whether this member is a full member with the tag. */
   readonly isCandidate: boolean;
+  readonly isLeaf?: boolean | undefined;
   /** Whether it recovers a lost quorum when it has proof. */
   readonly recovers?: boolean | undefined;
   /** Whether `join` counts as proof. */
