@@ -5,6 +5,7 @@ import { createGateway, type GatewayOptions, type WebSocketAcceptor } from '../.
 import { bunWebSockets } from '../../src/transport/websocket/bun.js';
 import type { WebSocketLike } from '../../src/transport/websocket/connection.js';
 import type { WebSocketListenFunction } from '../../src/transport/websocket/websocket.js';
+import { recorder } from '../support/cluster-harness.js';
 import { socketPair } from '../support/socket-pair.js';
 import { admitted, attached, closeAll, gatewayWith, memberWith, Stranger, soon } from './stranger.js';
 
@@ -52,6 +53,39 @@ test.each([
   const member = await memberWith();
   const starting = createGateway(member, { url: 'wss://gateway/', ...(options as GatewayOptions) });
   await expect(starting).rejects.toMatchObject({ code: 'ERR_OPTION', message: expect.stringMatching(message) });
+});
+
+async function warningsOf(options: GatewayOptions) {
+  const logger = recorder();
+  await gatewayWith(options, { logger });
+  return logger.lines.filter((line) => line.startsWith('warn'));
+}
+
+test.each([
+  'https://*.example.org',
+  'https://.example.org',
+  'https://a.example.org,https://b.example.org',
+  'https://a.example.org/, https://b.example.org/',
+  'https://a.example.org;b.example.org',
+  'https://$HOST',
+  'wss://app.example.org',
+  'moz-extension://*',
+])('warns that the origin %s can never match', async (entry) => {
+  const warnings = await warningsOf({ expose: [], origins: ['https://example.org', entry] });
+  expect(warnings).toEqual([expect.stringContaining(`option origins contains "${entry}", which is not an origin`)]);
+});
+
+test('does not warn of origins that pages can have', async () => {
+  const origins = [
+    ...[' https://App.Example.org/ ', 'https://example.org/*', 'https://example.org.', 'https://bücher.example'],
+    ...['http://localhost:5173', 'http://my_app:80', 'http://127.0.0.1:8000', 'http://[::1]:8000'],
+    ...['capacitor://localhost', 'chrome-extension://abcdefgh', '*'],
+  ];
+  expect(await warningsOf({ expose: [], origins })).toEqual([]);
+});
+
+test('a gateway without expose warns that leaves can vote', async () => {
+  expect(await warningsOf({})).toEqual([expect.stringMatching(/leaf can .* vote .* end the locks/)]);
 });
 
 test.each([

@@ -344,7 +344,9 @@ function versions({ members, reports, unanswered }: Examination, names: Names): 
 function gateways({ reports }: Examination, names: Names): Finding[] {
   const members = ids(reports.filter(({ gateway }) => gateway && !gateway.exposeSet));
   if (members.length === 0) return [];
-  const message = `the gateway at ${names(members)} has no expose option, so its leaves can use all messages and stores`;
+  const message =
+    `the gateway at ${names(members)} has no expose option, so its leaves can use all messages and stores, ` +
+    'and can vote and end locks if voters are listed by id';
   return [
     {
       code: 'gateway-open',
