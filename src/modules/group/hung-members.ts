@@ -8,7 +8,8 @@
  * | is paused                              | its open calls + 1       | its open calls + 1                    |
  * | has waited out its pause, and is idle  | 0, so it gets one call   | 1                                     |
  *
- * With nobody paused, all costs are 0, which is round-robin.
+ * With nobody paused, all costs are 0, which is round-robin. A handler that throws at once has no open calls, and would
+ * attract all of them. So its exceptions count as open calls, until it responds or for the length of a pause.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Member, MemberId } from '../../index.js';
@@ -28,10 +29,12 @@ interface Pause {
 }
 
 const free = (): number => 0;
+const pauseMs = (timeoutMs: number): number => Math.max(PAUSE_MS_MIN, PAUSE_TIMEOUTS * timeoutMs);
 
 export class HungMembers {
   readonly #timedOut = new Set<MemberId>();
   readonly #paused = new Map<MemberId, Pause>();
+  readonly #exceptions = new Map<MemberId, { count: number; readonly untilMs: number }>();
 
   /** @param open - has only members with open calls, also those that are no longer in the group. */
   constructor(
@@ -43,15 +46,24 @@ export class HungMembers {
   timedOut(id: MemberId, request: string, timeoutMs: number): void {
     if (!this.members.has(id)) return;
     const atMs = this.clock.now();
-    const untilMs = atMs + Math.max(PAUSE_MS_MIN, PAUSE_TIMEOUTS * timeoutMs);
+    const untilMs = atMs + pauseMs(timeoutMs);
     if (this.#timedOut.has(id)) this.#paused.set(id, { request, atMs, untilMs });
     else this.#timedOut.add(id);
+  }
+
+  threw(id: MemberId, timeoutMs: number): void {
+    if (!this.members.has(id)) return;
+    const nowMs = this.clock.now();
+    const exceptions = this.#exceptions.get(id);
+    if (exceptions && nowMs < exceptions.untilMs) exceptions.count++;
+    else this.#exceptions.set(id, { count: 1, untilMs: nowMs + pauseMs(timeoutMs) });
   }
 
   /** Its handler has responded in time, or it has left the group. */
   forget(id: MemberId): void {
     this.#timedOut.delete(id);
     this.#paused.delete(id);
+    this.#exceptions.delete(id);
   }
 
   /** @returns the present cost of a call to each member. */
@@ -60,9 +72,10 @@ export class HungMembers {
     const nowMs = this.clock.now();
     const othersKeepUp = this.#othersKeepUp(nowMs);
     return (id) => {
-      const open = this.open.get(id)?.size ?? 0;
       const pause = this.#paused.get(id);
       if (othersKeepUp && !(pause && this.#holds(id, pause, nowMs))) return 0;
+      const exceptions = this.#exceptions.get(id);
+      const open = (this.open.get(id)?.size ?? 0) + (exceptions && nowMs < exceptions.untilMs ? exceptions.count : 0);
       return pause ? open + 1 : open;
     };
   }

@@ -207,6 +207,7 @@ export class GroupRequests {
     } catch (error) {
       if (error instanceof RequestError) this.hung.forget(member.id);
       else if (isOf(error, 'ERR_TIMEOUT')) this.hung.timedOut(member.id, String(keyOf(call.request)), timeoutMs);
+      else if (isOf(error, 'ERR_HANDLER')) this.hung.threw(member.id, timeoutMs);
       throw why ?? error;
     } finally {
       stop?.();

@@ -150,6 +150,23 @@ test('the pause holds again when the others catch up', async () => {
   expect(await burst(2)).toEqual([2, 0]);
 });
 
+test('a member that throws at once does not attract all calls', async () => {
+  const { h, group, runs, handlers, burst, timeOut } = await hungFleet(2);
+  await timeOut();
+  handlers[1] = never;
+  for (const _ of range(4)) group.requestAny(work, 1, { timeoutMs: 40_000 }).catch(() => {});
+  await h.clock.advance(10_000);
+  handlers[0] = failing('the database refuses connections');
+  handlers[1] = () => 1;
+  // Its exceptions count for 5 s, so that it can show its recovery.
+  for (const _ of range(2)) {
+    runs.fill(0);
+    for (const _ of range(20)) await burst(1);
+    expect([3, 4]).toContain(runs[0]);
+    await h.clock.advance(5000);
+  }
+});
+
 test('each call is overdue by its own timeout', async () => {
   const { h, group, handlers, burst, timeOut } = await hungFleet(2);
   await timeOut();
