@@ -1,6 +1,7 @@
 /** `leave()` waits for no ack of a member that has left. Its host is gone, so nothing refuses a connection. */
 import { expect, test } from 'vitest';
-import { defineMessage, defineRequest } from '../../../src/index.js';
+import { type Cluster, defineMessage, defineRequest } from '../../../src/index.js';
+import { Harness } from '../../support/cluster-harness.js';
 import { RUN_SEED } from '../../support/effort.js';
 import { Application, type Server, sleep } from './application.js';
 import { leave } from './conditions.js';
@@ -55,4 +56,28 @@ scenario('a response to a dead caller delays nothing', async (app, gone, last) =
   gone.powerOff();
   await app.sleep(8000);
   expect(last.cluster.member(gone.cluster.id)?.state).toBe('dead');
+});
+
+test('a caller that restarts with its id gets its response', async () => {
+  const h = new Harness();
+  const [seed, script, ...workers] = (await h.members(10)) as [Cluster, Cluster, ...Cluster[]];
+  for (const worker of workers) worker.handle(WORK, ({ from }) => from.state);
+  await h.within(script.leave(), 1000);
+  await h.clock.advance(1000);
+  const again = await h.member({ id: script.id });
+  const calls = again.join(seed.address).then(() => Promise.all(workers.map(({ id }) => again.request(id, WORK, 1))));
+  // These calls have overtaken the gossip about the restart.
+  expect(await h.within(calls, 2000)).toContain('leaving');
+
+  // When it has left again, nothing is sent to it.
+  const [worker] = workers as [Cluster];
+  const SLOW = defineRequest('slow');
+  worker.handle(SLOW, () => new Promise<void>((resolve) => h.clock.schedule(3000, resolve)));
+  again.request(worker.id, SLOW, 1).catch(() => {});
+  await h.clock.advance(1000);
+  await h.within(again.leave(), 1000);
+  await h.clock.advance(1500);
+  const { sendsFailed } = worker.stats();
+  await h.clock.advance(2000);
+  expect(worker.stats().sendsFailed).toBe(sendsFailed);
 });
