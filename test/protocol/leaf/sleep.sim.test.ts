@@ -104,27 +104,55 @@ test('refuses a message dated by a gateway with a fast clock', async () => {
   expect([sent.value, next.notes]).toEqual([MISDATED, []]);
 });
 
-test('leaving right after a sleep does not resolve doubtful calls', async () => {
-  for (const hasSlept of [true, false]) {
-    const { w, b, tab } = await tabWorld();
-    if (hasSlept) {
-      tab.device.silence();
-      await tab.device.sleep(180_000);
-    } else tab.device.wallMs += 180_000;
-    const sent = outcomeOf(tab.cluster.broadcast(note, 'bye'));
-    await w.h.within(tab.cluster.leave(), 10_000);
-    await w.run(1000);
-    expect([sent.value, b.notes]).toEqual([code('ERR_CLOSED'), hasSlept ? [] : ['bye']]);
-  }
+test.each([
+  ['sleep', 180, 'silence'],
+  ['sleep', 180, 'reset'],
+  ['sleep', 30, 'silence'],
+  ['freeze', 180, 'silence'],
+] as const)('leave() delivers the calls after a %s of %i s and a %s', async (pause, seconds, fault) => {
+  const { w, b, tab } = await tabWorld();
+  const { cluster, device } = tab;
+  device[fault]();
+  await device[pause](seconds * 1000);
+  const outcomes = [cluster.broadcast(note, 'all'), cluster.send(b.cluster.id, note, 'one')].map(outcomeOf);
+  await w.h.within(cluster.leave(), 2000);
+  await w.run(1000);
+  expect(outcomes.map(({ value }) => value)).toEqual(['done', 'done']);
+  expect([b.notes.sort(), b.cluster.member(tab.id)?.state]).toEqual([['all', 'one'], 'leaving']);
+});
+
+test('leave() delivers what a listener sends after a sleep', async () => {
+  const { w, b, tab } = await tabWorld();
+  tab.cluster.closed.addEventListener('abort', () => void tab.cluster.broadcast(note, 'bye'));
+  tab.device.silence();
+  await tab.device.sleep(180_000);
+  await w.h.within(tab.cluster.leave(), 2000);
+  await w.run(1000);
+  expect(b.notes).toEqual(['bye']);
+});
+
+test.each([0, undefined])('leave() with timeoutMs %s rejects what no gateway takes', async (timeoutMs) => {
+  const { w, b, tab } = await tabWorld();
+  tab.device.isOffline = true;
+  tab.device.silence();
+  await tab.device.sleep(180_000);
+  const sent = outcomeOf(tab.cluster.broadcast(note, 'bye'));
+  await w.h.within(tab.cluster.leave(timeoutMs === 0 ? { timeoutMs } : {}), timeoutMs === 0 ? 1100 : 11_100);
+  expect([sent.value, b.notes]).toEqual([code('ERR_CLOSED'), []]);
 });
 
 test('leaving after a sleep does not resolve an unconfirmed call', async () => {
-  const { w, tab } = await tabWorld();
-  tab.device.silence();
-  const sent = outcomeOf(tab.cluster.broadcast(note, 'bye'));
-  await tab.device.sleep(180_000);
-  await w.h.within(tab.cluster.leave(), 10_000);
-  expect(sent.value).toEqual(code('ERR_CLOSED'));
+  for (const [timeoutMs, error] of [
+    [0, code('ERR_CLOSED')],
+    [25_000, MISDATED],
+  ] as const) {
+    const { w, tab } = await tabWorld();
+    tab.device.silence();
+    const sent = outcomeOf(tab.cluster.broadcast(note, 'bye'));
+    await tab.device.sleep(180_000);
+    await w.h.within(tab.cluster.leave({ timeoutMs }), 2000);
+    expect(sent.value).toEqual(error);
+  }
 });
 
 test('refuses an id that a full history has given up', async () => {
