@@ -7,6 +7,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { vi } from 'vitest';
 import type { Cluster } from '../../../src/cluster/cluster.js';
 import { createCluster } from '../../../src/cluster/create-cluster.js';
+import type { ClusterOptions } from '../../../src/cluster/options.js';
 import { createGateway, type GatewayOptions } from '../../../src/gateway/gateway.js';
 import { createMemoryNetwork } from '../../../src/transport/memory.js';
 import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
@@ -22,11 +23,14 @@ interface Seen {
   atMs: number;
 }
 
-/** @param options - for both gateways. */
-export async function openWorld(options: Partial<GatewayOptions> = {}) {
+/**
+ * @param options - for both gateways.
+ * @param memberOptions - for all members.
+ */
+export async function openWorld(options: Partial<GatewayOptions> = {}, memberOptions: Partial<ClusterOptions> = {}) {
   const network = createMemoryNetwork();
   const member = async () => {
-    const one = await createCluster({ transport: network.transport() });
+    const one = await createCluster({ transport: network.transport(), ...memberOptions });
     if (first) await one.join(first);
     return one;
   };
