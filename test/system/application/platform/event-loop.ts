@@ -53,9 +53,12 @@ type Callback = () => void;
 export class EventLoop {
   isRunning = true;
   isInspected = false;
-  /** Timers fire only at multiples of this, as in a hidden page. 0: on time. */
-  timerGridMs = 0;
+  /** For how long the monotonic clock has stood still. */
+  stoppedMs = 0;
   readonly startMs: number;
+  #timerGridMs = 0;
+  /** The due timers that wait for the grid. */
+  readonly #throttled: Callback[] = [];
   /** When the running callback or pause ends. A long callback runs at once, ahead of the other processes. */
   #busyUntilMs = 0;
   readonly #ready: Record<Phase, Callback[]> = { timers: [], io: [], immediates: [] };
@@ -86,6 +89,29 @@ export class EventLoop {
   work(ms: number): void {
     this.#busyUntilMs = this.nowMs + ms;
   }
+
+  /** A pause in which the monotonic clock and the timers stop too, as in a device that sleeps. */
+  suspend(ms: number): void {
+    this.work(ms);
+    this.stoppedMs += ms;
+  }
+
+  /** Timers fire only at multiples of `gridMs`, as in a hidden page. With 0 they are on time, and late ones fire now. */
+  throttleTimers(gridMs: number): void {
+    this.#timerGridMs = gridMs;
+    if (gridMs === 0) this.#release();
+  }
+
+  queueTimer(callback: Callback): void {
+    const gridMs = this.#timerGridMs;
+    if (gridMs === 0) this.queue('timers', callback);
+    else if (this.#throttled.push(callback) === 1)
+      this.time.at(Math.ceil(this.time.nowMs / gridMs) * gridMs, this.#release);
+  }
+
+  readonly #release = (): void => {
+    for (const callback of this.#throttled.splice(0)) this.queue('timers', callback);
+  };
 
   queue(phase: Phase, callback: Callback): void {
     if (!this.isRunning) return;
@@ -158,13 +184,13 @@ export class Timer {
       if (repeats) start();
       run();
     };
-    const queue = () => this.isCleared || loop.queue('timers', fire);
-    const due = () => {
-      const { time, timerGridMs } = loop;
-      if (timerGridMs === 0) queue();
-      else time.at(Math.ceil(time.nowMs / timerGridMs) * timerGridMs, queue);
-    };
-    const start = () => loop.time.at(loop.nowMs + Math.max(1, Math.floor(delayMs ?? 0)), due);
+    const wait = (atMs: number, stoppedMs: number) =>
+      loop.time.at(atMs, () => {
+        if (this.isCleared) return;
+        if (loop.stoppedMs > stoppedMs) wait(atMs + loop.stoppedMs - stoppedMs, loop.stoppedMs);
+        else loop.queueTimer(fire);
+      });
+    const start = () => wait(loop.nowMs + Math.max(1, Math.floor(delayMs ?? 0)), loop.stoppedMs);
     if (delayMs === undefined) loop.queue('immediates', fire);
     else start();
   }

@@ -64,7 +64,9 @@ export function replacePlatform(world: World): () => void {
   replace(globalThis, 'queueMicrotask', (host, run: Callback) =>
     host.isInspected ? host.queue('immediates', run) : realQueueMicrotask(run),
   );
-  replace(performance, 'now', (host) => host.readClock() - host.startMs);
+  replace(performance, 'now', (host) => host.readClock() - host.startMs - host.stoppedMs);
+  // Only browsers sleep here, and they have no clock that counts it.
+  replace(os, 'uptime', (host) => (host.nowMs - host.startMs - host.stoppedMs) / 1000);
   replace(Date, 'now', (host) => Math.floor(EPOCH_MS + host.skewMs + host.nowMs));
   replace(os, 'hostname', (host) => host.hostname);
   replace(Math, 'random', () => world.random.unit());

@@ -1,24 +1,31 @@
 /** The page around a browser's client: its visibility, its timers and the event `online`. */
+import { setMaxListeners } from 'node:events';
 import { onTestFinished } from 'vitest';
 import type { Host, World } from './host.js';
 
 /** Chrome's interval of timers in a page that has been hidden for five minutes. */
 export const HIDDEN_TIMER_MS = 60_000;
 
-class Page extends EventTarget {
+export class Page extends EventTarget {
   visibilityState = 'visible';
 
   constructor(private readonly host: Host) {
     super();
   }
 
+  /** Browsers do not limit the listeners of a signal. */
+  override addEventListener(type: string, listener: EventListener, options?: AddEventListenerOptions): void {
+    if (options?.signal) setMaxListeners(0, options.signal);
+    super.addEventListener(type, listener, options);
+  }
+
   emit(type: string): void {
     this.host.queue('io', () => this.dispatchEvent(new Event(type)));
   }
 
-  setHidden(isHidden: boolean): void {
+  setHidden(isHidden: boolean, timerMs = HIDDEN_TIMER_MS): void {
     this.visibilityState = isHidden ? 'hidden' : 'visible';
-    this.host.timerGridMs = isHidden ? HIDDEN_TIMER_MS : 0;
+    this.host.throttleTimers(isHidden ? timerMs : 0);
     this.emit('visibilitychange');
   }
 }
@@ -41,7 +48,12 @@ export function openPages(world: World, isBrowser: (host: Host) => boolean): (ho
       return host && isBrowser(host) ? read(pageOf(host)) : undefined;
     };
     Object.defineProperty(globalThis, name, { get, configurable: true });
-    onTestFinished(() => void Reflect.deleteProperty(globalThis, name));
   }
+  onTestFinished(closePages);
   return pageOf;
+}
+
+/** Not a closure, which would retain the world of each seed until the test ends. */
+function closePages(): void {
+  for (const name of ['document', 'addEventListener']) Reflect.deleteProperty(globalThis, name);
 }
