@@ -133,3 +133,18 @@ test('a worker without channels causes no channel gap at its removal', async () 
   await cluster.advance(1000);
   expect([room.gaps, server.stats().broadcastGaps]).toEqual([0, 1]);
 });
+
+test("a silent server at a vanished worker's address causes a gap", async () => {
+  const { cluster, members, subscribe } = await start(2);
+  const [server, worker] = members;
+  const listed = [server.address];
+  server.shell.options.transport.lookup = async () => [...listed];
+  const room = await subscribe(server);
+  cluster.partition(worker);
+  await cluster.advance(360_000);
+  listed.push(worker.address);
+  await cluster.advance(180_000);
+  listed.pop();
+  await cluster.advance(60_000);
+  expect(room.gaps).toBe(1);
+});

@@ -71,7 +71,7 @@ export class DoubtedAddresses {
     for (const doubt of this.#at(row.address)) this.#end(doubt, isAfterBoot(doubt, incarnationMs(this.context, row)));
   }
 
-  /** An end at an address is being reported, so its doubt needs no report of its own. */
+  /** The end of an unknown server is being reported, so the doubt at its address needs no report of its own. */
   reported(address: string): void {
     for (const doubt of this.#at(address)) this.#end(doubt, false);
   }
