@@ -163,7 +163,7 @@ function isAfterBoot({ silentMs }: Doubt, atMs: number): boolean {
   return silentMs !== undefined && atMs >= silentMs + BOOT_MS;
 }
 
-/** An address that has refused counts as silent only with evidence. */
+/** An address is silent until it responds or refuses. After a refusal, that takes evidence. */
 function isSilent(doubt: AddressDoubt | undefined): boolean {
-  return doubt?.silentMs !== undefined && (doubt.hasEvidence ?? doubt.refusedMs === undefined);
+  return doubt !== undefined && (doubt.hasEvidence ?? doubt.refusedMs === undefined);
 }

@@ -109,6 +109,19 @@ describe('an address that the seed has dropped', () => {
     });
   }
 
+  test('is new at once if its first dial was still open', 5, (seed) => {
+    const { sim, dns, gaps } = start(seed);
+    for (const change of ['add', 'delete', 'add'] as const) {
+      dns[change]('m3');
+      for (const member of [0, 1, 2]) sim.join(member, 'app');
+      sim.run(300);
+    }
+    sim.run(45_000);
+    dns.delete('m3');
+    sim.run(2 * MINUTE_MS);
+    expect([gaps(0), gaps(1)]).toEqual([[undefined], [undefined]]);
+  });
+
   test('is new at once if a server was silent there', 5, (seed) => {
     const { sim, dns, gaps, cutOff, lookUpNow } = start(seed, { listed: ['m0', 'm1'] });
     dns.add('m2');
