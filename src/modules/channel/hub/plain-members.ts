@@ -5,7 +5,7 @@
  * |---|---|
  * | has responded to our probe that it has no channels | yes |
  * | has not responded to us, but has said so to another hub | yes |
- * | has since responded as a hub, or linked to us or to a peer | no |
+ * | has ever responded as a hub, or linked to us or to a peer | no |
  */
 import type { MemberId } from '../../../index.js';
 
@@ -21,13 +21,9 @@ export class PlainMembers {
     if (!this.#known.has(id)) this.#known.set(id, 'nothing');
   }
 
+  /** A hub stays one. News that it is plain may be older, or be about a new process with its id. */
   learned(id: MemberId, kind: 'plain' | 'hub'): void {
-    if (this.#known.has(id)) this.#known.set(id, kind);
-  }
-
-  /** Another hub says that a member is plain. That may be older than what we know ourselves. */
-  toldOf(id: MemberId): void {
-    if (this.#known.get(id) === 'nothing') this.#known.set(id, 'plain');
+    if (this.#known.has(id) && this.#known.get(id) !== 'hub') this.#known.set(id, kind);
   }
 
   removed(id: MemberId): void {

@@ -35,6 +35,14 @@ test('a later response that it has channels restores the gap', () => {
   expect(gapsAtEndOf('worker')).toBe(1);
 });
 
+test('a restart without channels does not hide the earlier process', () => {
+  const { mesh, gapsAtEndOf } = start();
+  probe(mesh, 'fixed-id', 'hub');
+  mesh.gone('fixed-id', true);
+  probe(mesh, 'fixed-id', 'plain');
+  expect(gapsAtEndOf('fixed-id')).toBe(1);
+});
+
 test('its link to another hub restores the gap', () => {
   const { other, gapsAtEndOf } = start();
   other.sendAll({ op: 'hub', id: 'worker' });
