@@ -78,12 +78,14 @@ export const BLIND_SPOTS = {
     );
   },
 
-  'whose address had refused, and which ended within 90 s': (view) => {
+  'whose address had refused, and left the seed within 90 s': (view) => {
     const { fleet, sender, address } = view;
     const { startMs } = sender.server;
     const hasRefused = ({ addresses, host, endMs }: Pod) =>
       addresses.includes(address) && !host.isOff && endMs <= startMs;
-    return wasListedBefore(view) && fleet.pods.some(hasRefused) && livedUnder(view, MINUTE_MS + DIAL_MS);
+    const untilMs = startMs + MINUTE_MS + DIAL_MS + SILENT_MS;
+    const hasLeftSeed = lookupsOf(view).some(({ atMs, lists }) => !lists && atMs > startMs && atMs < untilMs);
+    return wasListedBefore(view) && fleet.pods.some(hasRefused) && hasLeftSeed;
   },
 
   'which lived only in the minute after the seed had dropped its address': (view) =>

@@ -13,6 +13,8 @@ export const DUE_MS = 75_000;
 
 /** The first probe of a silent server has failed by then. */
 const NOTICED_MS = 3000;
+/** A seed has dropped an address once it has omitted it for this long. */
+const UNLISTED_MS = 4900;
 
 /** An accepted message that a subscriber lacks, with no `gap` after it. */
 export interface Loss {
@@ -30,6 +32,7 @@ export interface Loss {
   readonly dueMs: number;
 }
 
+type Lookup = Replica['lookups'][number];
 type Excuse = (loss: Loss) => boolean;
 
 const survivorsOf = ({ fleet, sender }: Loss) => fleet.replicas.filter(({ endMs }) => endMs > sender.endMs + DUE_MS);
@@ -64,19 +67,26 @@ export const EXCUSES: Record<string, Excuse> = {
 
   'the sender went on after the seed had dropped it': (loss) => {
     const { fleet, sender, atMs } = loss;
-    const lists = ({ addresses }: Replica['lookups'][number]) => addresses.includes(sender.address);
+    const lists = ({ addresses }: Lookup) => addresses.includes(sender.address);
     const hasDropped = ({ lookups }: Replica) => {
       const before = lookups.filter((one) => one.atMs <= atMs);
-      // An older cache may list it once more.
-      const latest = before.filter((one) => one === before.at(-1) || one.atMs >= sender.listed.untilMs);
-      return before.some(lists) && !latest.every(lists);
+      const listedAt = before.findIndex(lists);
+      // An older cache may omit it briefly, or list it once more.
+      const omitsForLong = (first: Lookup, at: number) => {
+        const last = before.findIndex((one) => one.atMs >= first.atMs + UNLISTED_MS);
+        return at > listedAt && last > at && !before.slice(at, last + 1).some(lists);
+      };
+      const isFinal = (one: Lookup) =>
+        one.atMs >= sender.listed.untilMs || !before.some((later) => later.atMs > one.atMs && lists(later));
+      return listedAt >= 0 && before.some((one, at) => omitsForLong(one, at) && isFinal(one));
     };
     const neverReturned = sender.cuts.some(({ fromMs, untilMs }) => fromMs <= atMs && untilMs >= sender.endMs);
-    return endedWithIt(loss) && neverReturned && fleet.replicas.some(hasDropped);
+    return endedWithIt(loss) && neverReturned && fleet.replicas.some((one) => one !== sender && hasDropped(one));
   },
 
   'no seed listed the sender, and its address never refuses': (loss) =>
     endedWithIt(loss) &&
+    loss.fleet.setup.seed !== 'relay' &&
     loss.sender.server.isOff &&
     !survivorsOf(loss).some(({ lookups }) => lookups.some(({ addresses }) => addresses.includes(loss.sender.address))),
 
