@@ -9,6 +9,8 @@ import type { ConnectionLimits } from '../admission.js';
 
 /** The burst size, in seconds at the full rate. */
 const BURST_S = 2;
+/** Control packets a second that do not count as messages. Source: a leaf pings at most 2.5 times a second. */
+const CONTROL_PER_S = 5;
 const UINT32_MAX = 0xffff_ffff;
 
 export class Allowance {
@@ -19,6 +21,10 @@ export class Allowance {
   readonly terms: LeafTerms;
   readonly #messages: TokenBucket;
   readonly #bytes: TokenBucket;
+  readonly #control = new TokenBucket(CONTROL_PER_S, CONTROL_PER_S * BURST_S);
+  /** What packets outside the window have taken since the latest confirmation. The window may overdraw as much. */
+  #lentMessages = 0;
+  #lentBytes = 0;
 
   constructor({ messagesPerS, bytesPerS, payloadBytesMax, metadataBytesMax }: ConnectionLimits) {
     // At least one, or a very low rate would let nothing pass.
@@ -33,15 +39,35 @@ export class Allowance {
     };
   }
 
-  /** Subtracts a packet. @returns whether the leaf may send it. */
+  /** Subtracts a packet of the window. @returns whether the leaf may send it. */
   take(bytes: number, nowMs: number): boolean {
-    return bytes <= this.#bytes.available(nowMs) && this.#messages.take(1, nowMs) && this.#bytes.take(bytes, nowMs);
+    if (this.#messages.available(nowMs) + this.#lentMessages < 1) return false;
+    if (this.#bytes.available(nowMs) + this.#lentBytes < bytes) return false;
+    this.#messages.spend(1, nowMs);
+    this.#bytes.spend(bytes, nowMs);
+    return true;
   }
 
-  /** The time until a full window is allowed. */
+  /** Subtracts a packet that waits for no window, such as metadata. It delays the next window, and spares this one. */
+  takeOutsideWindow(bytes: number, nowMs: number): boolean {
+    if (this.#messages.available(nowMs) < 1 || !this.#bytes.take(bytes, nowMs)) return false;
+    this.#messages.spend(1, nowMs);
+    this.#lentMessages = Math.min(this.terms.messages, this.#lentMessages + 1);
+    this.#lentBytes = Math.min(this.terms.bytes, this.#lentBytes + bytes);
+    return true;
+  }
+
+  /** Subtracts a small packet that keeps the connection alive. Such packets have a rate of their own. */
+  takeControl(bytes: number, nowMs: number): boolean {
+    return bytes <= HEAD_BYTES && this.#control.take(1, nowMs);
+  }
+
+  /** The time until a full window is allowed. At 0, the caller confirms, and that window begins. */
   roomInMs(nowMs: number): number {
     const { messages, bytes } = this.terms;
-    return Math.max(this.#messages.waitMs(messages, nowMs), this.#bytes.waitMs(bytes, nowMs));
+    const waitMs = Math.max(this.#messages.waitMs(messages, nowMs), this.#bytes.waitMs(bytes, nowMs));
+    if (waitMs === 0) this.#lentMessages = this.#lentBytes = 0;
+    return waitMs;
   }
 }
 
