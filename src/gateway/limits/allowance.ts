@@ -26,16 +26,20 @@ export class Allowance {
   #lentMessages = 0;
   #lentBytes = 0;
 
-  constructor({ messagesPerS, bytesPerS, payloadBytesMax, metadataBytesMax }: ConnectionLimits) {
+  /** @param frameRoomBytes - the payload that fits the member's frames. A larger frame ends the connection. */
+  constructor(limits: ConnectionLimits, frameRoomBytes = Number.POSITIVE_INFINITY) {
+    const { messagesPerS, bytesPerS, metadataBytesMax } = limits;
     // At least one, or a very low rate would let nothing pass.
     this.#messages = new TokenBucket(messagesPerS, Math.max(1, messagesPerS * BURST_S));
     this.#bytes = new TokenBucket(bytesPerS, bytesPerS * BURST_S);
-    const bytes = Math.max(bytesPerS, Math.min(payloadBytesMax + HEAD_BYTES, bytesPerS * BURST_S));
+    const bounds = payloadBounds(limits, frameRoomBytes);
+    const { option, bytes: payloadBytesMax } = bounds.reduce((least, one) => (one.bytes < least.bytes ? one : least));
     this.terms = {
       messages: toInteger(messagesPerS),
-      bytes: toInteger(bytes),
-      payloadBytesMax: toInteger(Math.min(payloadBytesMax, bytes - HEAD_BYTES)),
+      bytes: toInteger(Math.max(bytesPerS, payloadBytesMax + HEAD_BYTES)),
+      payloadBytesMax: toInteger(payloadBytesMax),
       metadataBytesMax: toInteger(metadataBytesMax),
+      payloadOption: option,
     };
   }
 
@@ -69,6 +73,15 @@ export class Allowance {
     if (waitMs === 0) this.#lentMessages = this.#lentBytes = 0;
     return waitMs;
   }
+}
+
+/** The largest payload that each option allows. */
+export function payloadBounds({ payloadBytesMax, bytesPerS }: ConnectionLimits, frameRoomBytes: number) {
+  return [
+    { option: 'payloadBytesMax', bytes: payloadBytesMax },
+    { option: 'bytesPerS', bytes: bytesPerS * BURST_S - HEAD_BYTES },
+    { option: 'frameBytesMax', bytes: frameRoomBytes },
+  ];
 }
 
 /** Clamps to a positive uint32 for the wire. */

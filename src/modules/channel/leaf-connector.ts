@@ -2,6 +2,7 @@
 
 import { GossipError, memberClosed } from '../../base/errors.js';
 import { CLIENT_REVISION } from '../../base/features.js';
+import { CLIENT_FRAME_HEAD_BYTES, OWN_FRAMES } from '../../base/payload-limit.js';
 import { type ModuleHost, settingsOf } from '../../cluster/module-host.js';
 import type { MessageType } from '../../messages/message.js';
 import type { Subscription } from '../../subscriptions/subscription.js';
@@ -165,9 +166,20 @@ export class LeafConnector {
     if (this.#url !== undefined) this.#sendFrame(this.#url, TO_GATEWAY.encode(packet, this.#writer));
   }
 
+  /** The gateway does not know how large this leaf's own frames may be. */
+  #begin(welcome: Extract<ToClient, { kind: 'welcome' }>): void {
+    const { terms } = welcome;
+    const payloadBytesMax = this.host.frameBytesMax - CLIENT_FRAME_HEAD_BYTES;
+    const own = payloadBytesMax < terms.payloadBytesMax && {
+      terms: { ...terms, payloadBytesMax },
+      payloadOption: OWN_FRAMES,
+    };
+    this.subscriptions.begin({ ...welcome, ...own, isOfLeaf: true, send: (one) => this.#send(one) });
+  }
+
   #receive(packet: ToClient): void {
     const { subscriptions } = this;
-    if (packet.kind === 'welcome') subscriptions.begin({ ...packet, isOfLeaf: true, send: (one) => this.#send(one) });
+    if (packet.kind === 'welcome') this.#begin(packet);
     else if (packet.kind === 'move') subscriptions.calls.pause(packet.lastRequest, this);
     else subscriptions.receive(packet);
   }

@@ -47,6 +47,14 @@ export function checkType(type: number): number {
   throw new GossipError('ERR_PACKET', `invalid message type ${type}`);
 }
 
+/** A field that a later version has appended to its packet. */
+export function appended<T>(field: Field<T>): Field<T | undefined> {
+  return {
+    write: (w, value, env) => value !== undefined && field.write(w, value, env),
+    read: (r, env) => (r.left > 0 ? field.read(r, env) : undefined),
+  };
+}
+
 /** An enum, encoded as its index in `words`. */
 export function oneOf<T extends string>(words: readonly T[]): Field<T> {
   return {
