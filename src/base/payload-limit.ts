@@ -1,31 +1,39 @@
 /** The largest payload that a browser may send. Several options bound it, so errors name the one that applies. */
+import { HEAD_BYTES } from './call-window.js';
 
 /** The most that a frame needs beside its payload: in the protocol of members, and in that of clients. */
 export const MEMBER_FRAME_HEAD_BYTES = 2048;
 export const CLIENT_FRAME_HEAD_BYTES = 300;
+/** A browser's burst, in seconds at its full rate. A payload must fit one burst. */
+export const BURST_S = 2;
+/** What a leaf's store needs. Source: twice its page, which may end with a large entry. */
+export const STORE_PAYLOAD_BYTES = 256 * 1024;
 
-/** The `option` of a leaf whose own frames are smaller than what its gateway allows. */
-export const OWN_FRAMES = 'own';
+/** A leaf's own limits, in place of the option that a gateway names. */
+export const OWN_FRAMES = "this leaf's limits.frameBytesMax";
+export const OWN_DECOMPRESSED = "this leaf's limits.decompressedBytesMax";
 
 /**
  * Describes a payload above the limit.
  * @param option - the one that sets `bytesMax`. Gateways up to 0.8.0 do not name it.
  */
 export function payloadTooLarge(what: string, bytes: number, bytesMax: number, option?: string): string {
-  const limit =
-    option === 'payloadBytesMax'
-      ? `${optionText(option)} (${bytesMax})`
-      : `the ${bytesMax} bytes that ${optionText(option)} allows`;
-  return `${what} of ${bytes} bytes exceeds ${limit}${optionHint(option)}`;
+  const [name, hint] = describe(option);
+  const limit = option === 'payloadBytesMax' ? `${name} (${bytesMax})` : `the ${bytesMax} bytes that ${name} allows`;
+  return `${what} of ${bytes} bytes exceeds ${limit}${hint}`;
 }
 
-/** Says which option that is, and whose. */
-export function optionText(option = 'payloadBytesMax or limits.bytesPerS'): string {
-  if (option === OWN_FRAMES) return "this leaf's limits.frameBytesMax";
-  return `the ${option === 'frameBytesMax' ? 'server' : 'gateway'}'s limits.${option}`;
+/** Says which value an option needs to allow a payload. */
+export function raiseText(option: string | undefined, payloadBytes: number): string {
+  const [name, hint] = describe(option);
+  const ofFrames = hint ? payloadBytes : payloadBytes + MEMBER_FRAME_HEAD_BYTES;
+  const value = option === 'bytesPerS' ? Math.ceil((payloadBytes + HEAD_BYTES) / BURST_S) : ofFrames;
+  return `raise ${name} to at least ${value}${hint}`;
 }
 
-/** Ends a text that names such an option. */
-export function optionHint(option?: string): string {
-  return option === OWN_FRAMES || option === 'frameBytesMax' ? '' : '; startServer calls that option connectionLimits';
+/** Only the gateway's own options have a hint. */
+function describe(option = 'payloadBytesMax or limits.bytesPerS'): [name: string, hint: string] {
+  if (option === OWN_FRAMES || option === OWN_DECOMPRESSED) return [option, ''];
+  if (option === 'frameBytesMax') return ["the server's limits.frameBytesMax", ''];
+  return [`the gateway's limits.${option}`, '; startServer calls that option connectionLimits'];
 }

@@ -91,13 +91,13 @@ test.each(FROM_GATEWAY)('gateway packet %# keeps its bytes', (packet, hex) => {
 });
 
 test('hello and welcome append the revision, and later fields are ignored', () => {
-  for (const [codec, [packet, hex]] of [
-    [TO_GATEWAY, FROM_CLIENT[0]],
-    [TO_CLIENT, FROM_GATEWAY[0]],
-  ] as [typeof TO_GATEWAY, [ToGateway, string]][]) {
-    const later = { ...packet, revision: 7 };
-    expect(codec.encode(later, new Writer())).toEqual(bytesOf(`${hex}07`));
-    expect(codec.decode(bytesOf(`${hex}07ffff`))).toEqual(later);
+  for (const [codec, [packet, hex], fields, appended] of [
+    [TO_GATEWAY, FROM_CLIENT[0], { revision: 7 }, '07'],
+    [TO_CLIENT, FROM_GATEWAY[0], { revision: 7, payloadOption: 'a' }, '070161'],
+  ] as [typeof TO_GATEWAY, [ToGateway, string], object, string][]) {
+    const later = { ...packet, ...fields };
+    expect(codec.encode(later, new Writer())).toEqual(bytesOf(`${hex}${appended}`));
+    expect(codec.decode(bytesOf(`${hex}${appended}ffff`))).toEqual(later);
   }
 });
 

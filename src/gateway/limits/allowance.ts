@@ -3,12 +3,11 @@
  * exceeds the limit.
  */
 import { HEAD_BYTES } from '../../base/call-window.js';
+import { BURST_S, MEMBER_FRAME_HEAD_BYTES, raiseText, STORE_PAYLOAD_BYTES } from '../../base/payload-limit.js';
 import { TokenBucket } from '../../base/token-bucket.js';
 import type { LeafTerms } from '../../wire/packet.js';
 import type { ConnectionLimits } from '../admission.js';
 
-/** The burst size, in seconds at the full rate. */
-const BURST_S = 2;
 /** Control packets a second that do not count as messages. Source: a leaf pings at most 2.5 times a second. */
 const CONTROL_PER_S = 5;
 const UINT32_MAX = 0xffff_ffff;
@@ -71,12 +70,23 @@ export class Allowance {
     const { messages, bytes } = this.terms;
     const waitMs = Math.max(this.#messages.waitMs(messages, nowMs), this.#bytes.waitMs(bytes, nowMs));
     if (waitMs === 0) this.#lentMessages = this.#lentBytes = 0;
-    return waitMs;
+    // A rounding error leaves a wait too short to advance a virtual clock.
+    return Math.ceil(waitMs);
   }
 }
 
+/** A warning for each limit that is too low for the store of a leaf. */
+export function storeWarnings(limits: ConnectionLimits, frameBytesMax: number): string[] {
+  return payloadBounds(limits, frameBytesMax - MEMBER_FRAME_HEAD_BYTES)
+    .filter(({ bytes }) => bytes < STORE_PAYLOAD_BYTES)
+    .map(({ option, bytes }) => {
+      const problem = `this gateway exposes a store, which stops syncing in a leaf that must send over ${bytes} bytes at once`;
+      return `${problem}; ${raiseText(option, STORE_PAYLOAD_BYTES)}`;
+    });
+}
+
 /** The largest payload that each option allows. */
-export function payloadBounds({ payloadBytesMax, bytesPerS }: ConnectionLimits, frameRoomBytes: number) {
+function payloadBounds({ payloadBytesMax, bytesPerS }: ConnectionLimits, frameRoomBytes: number) {
   return [
     { option: 'payloadBytesMax', bytes: payloadBytesMax },
     { option: 'bytesPerS', bytes: bytesPerS * BURST_S - HEAD_BYTES },

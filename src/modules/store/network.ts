@@ -2,7 +2,7 @@
 
 import { sleep } from '../../base/deadline.js';
 import { DENIED_TEXT, errorMessage } from '../../base/errors.js';
-import { type GatewayTime, gatewayTimeOf, sendUnless } from '../../cluster/module-host.js';
+import { type GatewayTime, gatewayTimeOf, isLeaf, sendUnless } from '../../cluster/module-host.js';
 import type { GossipError, Member } from '../../index.js';
 import { PULL_MS } from './anti-entropy.js';
 import type { Download } from './download.js';
@@ -21,6 +21,7 @@ import {
   type Query,
   readVersions,
 } from './messages.js';
+import { Oversize } from './oversize.js';
 import type { Peers } from './peers.js';
 import type { Saving } from './saving.js';
 import type { ShellContext } from './shell-context.js';
@@ -36,6 +37,8 @@ export class Network {
   readonly #responses = new Map<number, (message: object) => void>();
   /** Each of these warnings is logged once. */
   readonly #warned = new Set<'refusal' | 'dates'>();
+  /** Only a leaf has it. */
+  readonly oversize: Oversize | undefined;
 
   constructor(
     private readonly store: ShellContext,
@@ -43,7 +46,9 @@ export class Network {
     private readonly saving: Saving,
     private readonly download: Download | undefined,
     private readonly handover: StoreHandover | undefined,
-  ) {}
+  ) {
+    this.oversize = isLeaf(store.cluster) ? new Oversize(store) : undefined;
+  }
 
   /** Registers the handlers. */
   listen(): void {
@@ -73,6 +78,8 @@ export class Network {
     });
     this.store.driver.dispatch({ type: 'asked', from: from.id, what, message, ref });
     this.#responses.delete(ref);
+    // A response has no result that would show its failure.
+    if (response) this.oversize?.check(response);
     if (what === 'pull' && response) this.handover?.pulled(from.id, message as PullMessage, response as PullResponse);
     if (what === 'compare' && response) {
       this.download?.requested(from.id);
@@ -99,7 +106,9 @@ export class Network {
   /** Sends a request, and passes its response or failure to the replica. */
   request({ to, what, message, ref }: Extract<Effect, { type: 'ask' }>): void {
     if (this.store.life.isClosing) return;
+    const compared = what === 'compare' && this.#showsSync(to) ? this.oversize?.comparing() : undefined;
     const responded = (response: unknown) => {
+      if (response && !isNoResponse(response)) compared?.((response as CompareResponse).p === undefined);
       if (what === 'compare' && response === undefined) this.download?.failed(to);
       else if (what === 'compare')
         this.download?.responded(to, this.peers.stateOf(response), (response as CompareResponse | null)?.y);
@@ -116,6 +125,7 @@ export class Network {
     request().then(responded, (error: unknown) => {
       const { code } = error as GossipError;
       if (code === 'ERR_REFUSED' && this.store.cluster.self.via) this.#warnOfRefusal(what);
+      if (code === 'ERR_TOO_LARGE') this.oversize?.check(message);
       responded(code === 'ERR_NO_HANDLER' ? null : undefined);
     });
   }
@@ -138,6 +148,7 @@ export class Network {
       } catch (error) {
         this.store.host.count('tellsFailed');
         if (errorMessage(error) === DENIED_TEXT) this.#warnOfRefusal('put');
+        if ((error as GossipError).code === 'ERR_TOO_LARGE') this.oversize?.check(message);
       }
     };
     const { firstJoin } = this.store.host;
@@ -173,6 +184,13 @@ export class Network {
       if (this.peers.mayReceive(to))
         void attempt(() => this.store.cluster.send(to, CHANGED, message, { reliable: true }));
     }
+  }
+
+  /** Whether a leaf that cannot sync may trust a comparison. Another leaf may lack the same entries as this one. */
+  #showsSync(member: string): boolean {
+    if (!this.oversize?.problem) return false;
+    const servers = this.peers.replicas().filter((one) => !this.store.replica.vectors.isWithout(one));
+    return servers.length === 0 || servers.includes(member);
   }
 
   #warnOfRefusal(what: Query): void {

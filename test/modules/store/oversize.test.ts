@@ -1,0 +1,104 @@
+/** A store whose messages exceed what its leaf may send says so, with the value that would help. */
+import { expect, test } from 'vitest';
+import { type ConnectionLimits, createGateway } from '../../../src/gateway/gateway.js';
+import type { ClusterOptions } from '../../../src/index.js';
+import { createStore } from '../../../src/modules/store/store.js';
+import { gatewayWorld } from '../../gateway/world.js';
+import { alone, recorder } from '../../support/cluster-harness.js';
+
+const expose = [{ store: 'default', write: true }];
+const warnings = ({ lines }: ReturnType<typeof recorder>) => lines.filter((line) => line.startsWith('warn'));
+
+async function start(first: Partial<ConnectionLimits>, own: ClusterOptions['limits'] = {}) {
+  const admission = { limits: first };
+  const { h, a, b, leaf: startLeaf } = await gatewayWorld({ expose, authorize: () => admission });
+  const [saved] = [await createStore(a), await createStore(b)];
+  const logger = recorder();
+  const { leaf, link, join } = await startLeaf('', { logger, limits: own });
+  await join();
+  const store = await createStore(leaf);
+  await h.within(store.whenReady(), 10_000);
+  const reasons = () => leaf.health().reasons.filter((reason) => reason.includes('store'));
+  /** Reconnects with the value that the reason asks for. */
+  const follow = async () => {
+    const [, option = '', value] = /limits\.(\w+) to at least (\d+)/.exec(reasons().join()) ?? [];
+    admission.limits = { [option]: Number(value) };
+    link.socket?.terminate();
+    await h.until(() => reasons().length === 0, 60_000);
+  };
+  return { h, saved, store, leaf, link, logger, reasons, follow };
+}
+
+test.each([
+  [{ bytesPerS: 20_000 }, 'limits.bytesPerS to at least 131122'],
+  [{ payloadBytesMax: 10_000 }, 'limits.payloadBytesMax to at least 262144'],
+])('a write above %o is reported until it syncs', async (limits, advice) => {
+  const { h, saved, store, leaf, logger, reasons, follow } = await start(limits);
+  const { status } = leaf.health();
+  await store.set('drawing', 'x'.repeat(50_000));
+  for (let passed = 0; passed < 60_000; passed += 500) {
+    await h.clock.advance(500);
+    expect(reasons()).toEqual([expect.stringContaining(advice)]);
+  }
+  expect(warnings(logger)).toEqual([expect.stringContaining(advice)]);
+  expect(leaf.health().status).toBe(status);
+  expect(saved.get('drawing')).toBeUndefined();
+  await follow();
+  await h.until(() => saved.get('drawing') !== undefined, 30_000);
+});
+
+test('the report ends when a smaller value replaces the write', async () => {
+  const { h, saved, store, reasons } = await start({}, { frameBytesMax: 40_000 });
+  await store.set('drawing', 'x'.repeat(50_000));
+  await h.clock.advance(1000);
+  expect(reasons()).toEqual([expect.stringContaining("this leaf's limits.frameBytesMax to at least 264192")]);
+  await store.set('drawing', 'x');
+  await h.until(() => reasons().length === 0, 60_000);
+  expect(saved.get('drawing')).toBe('x');
+});
+
+test('a leaf that cannot ask for missed changes reports that', async () => {
+  const { h, saved, store, link, reasons, follow } = await start({ bytesPerS: 5000 });
+  const keys = Array.from({ length: 400 }, (_, n) => String(n).padStart(60, '0'));
+  for (const key of keys) void saved.set(key, 1);
+  await h.until(() => store.keys().length === keys.length, 10_000);
+  const { to } = link;
+  link.to = undefined;
+  link.socket?.terminate();
+  for (const key of keys) void saved.set(key, 2);
+  await h.clock.advance(100_000);
+  link.to = to;
+  await h.until(() => reasons().join().includes('limits.bytesPerS'), 60_000);
+  await follow();
+  await h.until(() => keys.every((key) => store.get(key) === 2), 30_000);
+});
+
+test('writes that only a pull would carry are reported', async () => {
+  const { h, store, leaf, link, reasons } = await start({ bytesPerS: 20_000 });
+  const { to } = link;
+  link.to = undefined;
+  link.socket?.terminate();
+  await h.clock.advance(1000);
+  // Each fits a message of its own, but the leaf's queue overflows before the large ones.
+  for (let n = 0; n < 300; n++) {
+    void store.set(n < 297 ? 'small' : `large ${n}`, 'x'.repeat(n < 297 ? 1 : 30_000));
+    await h.clock.advance(10);
+  }
+  expect(reasons().join()).not.toContain('limits.bytesPerS');
+  link.to = to;
+  await h.until(() => reasons().join().includes('limits.bytesPerS'), 60_000);
+  expect(leaf.status).toBe('connected');
+});
+
+test.each([
+  [{ limits: { bytesPerS: 20_000 } }, {}, ['limits.bytesPerS to at least 131122']],
+  [{ limits: { bytesPerS: 9000, payloadBytesMax: 9000 } }, {}, ['payloadBytesMax to at least 262144', 'bytesPerS']],
+  [{}, { frameBytesMax: 200_000 }, ["server's limits.frameBytesMax to at least 264192"]],
+  [{ limits: { bytesPerS: 131_122, payloadBytesMax: 262_144 } }, { frameBytesMax: 264_192 }, []],
+  [{ limits: { bytesPerS: 20_000 }, expose: [] }, {}, []],
+])('a gateway with %j and frames of %j warns of %j', async (options, limits, texts) => {
+  const logger = recorder();
+  const [, member] = await alone({ logger, limits });
+  await createGateway(member, { url: 'wss://a/', expose, ...options });
+  expect(warnings(logger)).toEqual(texts.map((text) => expect.stringContaining(text)));
+});
