@@ -4,7 +4,7 @@ import { type Cluster, defineMessage, defineRequest } from '../../../src/index.j
 import { Harness } from '../../support/cluster-harness.js';
 import { RUN_SEED } from '../../support/effort.js';
 import { Application, type Server, sleep } from './application.js';
-import { leave } from './conditions.js';
+import { leave, pause } from './conditions.js';
 import { run } from './simulate.js';
 
 const NOTE = defineMessage('note');
@@ -49,13 +49,28 @@ scenario('a message through a gateway that has left is reported', async (app, go
   expect(lost).toBe(1);
 });
 
-scenario('a response to a dead caller delays nothing', async (app, gone, last) => {
-  await last.run(() => last.cluster.handle(WORK, () => sleep(9000)));
-  gone.spawn(() => gone.cluster.request(last.cluster.id, WORK, null));
-  await app.sleep(100);
-  gone.powerOff();
-  await app.sleep(8000);
-  expect(last.cluster.member(gone.cluster.id)?.state).toBe('dead');
+test('a stalled caller that was declared dead gets its response', async () => {
+  const app = new Application(RUN_SEED, { workloads: [] });
+  await run(app, async () => {
+    const [caller, worker] = [app.addServer(), app.addServer({ requestTimeoutMs: 60_000 })];
+    await app.sleep(1000);
+    await worker.run(() => worker.cluster.handle(WORK, () => sleep(9000).then(() => new Uint8Array(1000))));
+    let outcome: unknown;
+    caller.spawn(async () => {
+      const response = caller.cluster.request(worker.cluster.id, WORK, null, { timeoutMs: 60_000 });
+      outcome = await response.catch(({ code }) => code);
+    });
+    await app.sleep(100);
+    const resumesAtMs = app.nowMs + 20_000;
+    const paused = pause(app, caller, 20_000);
+    await app.sleep(8000);
+    expect(worker.cluster.member(caller.cluster.id)?.state).toBe('dead');
+    await leave(app, worker);
+    expect(app.nowMs).toBeGreaterThan(resumesAtMs);
+    await paused;
+    await app.sleep(1000);
+    expect(outcome).toHaveLength(1000);
+  });
 });
 
 test('a caller that restarts with its id gets its response', async () => {
