@@ -44,7 +44,7 @@ const livedUnder = ({ sender }: View, ms: number) => sender.endMs < sender.serve
 export function hasElder({ server, met }: Replica, atMs: number): boolean {
   const isElder = (other: Replica | undefined) =>
     other !== undefined && other.server.startMs <= server.startMs - OLDER_MS && other.endMs > atMs;
-  return atMs < server.startMs + MINUTE_MS && [...met].some(isElder);
+  return atMs < server.startMs + MINUTE_MS && [...met.keys()].some(isElder);
 }
 
 export const BLIND_SPOTS = {

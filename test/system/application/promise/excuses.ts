@@ -15,6 +15,8 @@ export const DUE_MS = 75_000;
 const NOTICED_MS = 3000;
 /** A seed has dropped an address once it has omitted it for this long. */
 const UNLISTED_MS = 4900;
+/** A gateway takes what it learns this soon after its join for the cluster's past. */
+const JOINING_MS = 5000;
 
 /** An accepted message that a subscriber lacks, with no `gap` after it. */
 export interface Loss {
@@ -98,6 +100,16 @@ export const EXCUSES: Record<string, Excuse> = {
     // Channels still report the lost link.
     return loss.sent.kind === 'broadcast' && endedWithIt(loss) && fleet.replicas.some(isSuccessor);
   },
+
+  "the sender returned within 5 s of the join of a leaf's new gateway": ({ fleet, sent, subscriber, sender, atMs }) =>
+    sent.kind === 'broadcast' &&
+    cutAt(sender, atMs) !== undefined &&
+    fleet.replicas.some(
+      ({ server, met, admitted }) =>
+        admitted.has(subscriber.process) &&
+        server.startMs > atMs &&
+        (met.get(sender) ?? Number.POSITIVE_INFINITY) <= server.joinedMs + JOINING_MS,
+    ),
 
   'the subscriber ended before its gap was due': ({ fleet, subscriber, dueMs }) =>
     (fleet.replicaOf(subscriber.process)?.stopMs ?? Number.POSITIVE_INFINITY) < dueMs,

@@ -63,8 +63,10 @@ export class Replica extends Pod {
   /** When the platform kept it from the other replicas. */
   readonly cuts: { fromMs: number; untilMs: number }[] = [];
   readonly lookups: { atMs: number; addresses: readonly string[] }[] = [];
-  /** The replicas for which it has emitted `joined`. */
-  readonly met = new Set<Replica | undefined>();
+  /** The replicas for which it has emitted `joined`, and when it first did. */
+  readonly met = new Map<Replica | undefined, number>();
+  /** The browsers that its gateway has admitted. */
+  readonly admitted = new Set<Process>();
 
   get server(): Server {
     return this.host as Server;
@@ -319,7 +321,10 @@ export class Fleet {
   #watch(replica: Replica, cluster: Cluster): void {
     const { app } = this;
     const { server } = replica;
-    cluster.on('joined', ({ member }) => replica.met.add(this.replicaOf(app.memberOf(member.id))));
+    cluster.on('joined', ({ member }) => {
+      const other = this.replicaOf(app.memberOf(member.id));
+      if (!replica.met.has(other)) replica.met.set(other, server.nowMs);
+    });
     server.guard(async () => {
       while (!server.gateway || !cluster.health().ready) await sleep(PROBE_MS);
       replica.readyMs = server.nowMs;

@@ -22,7 +22,7 @@ type Lookup = Replica['lookups'][number];
 function sawOnlyDeleted(server: Replica, pod: Pod, address: string, staleMs: number): boolean {
   const at = server.lookups.findIndex(({ addresses }) => addresses.includes(address));
   const seenMs = server.lookups[at]?.atMs ?? 0;
-  const isMet = [...server.met].some((one) => one === pod && one.address === address);
+  const isMet = [...server.met.keys()].some((one) => one === pod && one.address === address);
   return at > 0 && seenMs > pod.endMs - DIAL_MS && !isMet && !hasElder(server, pod.endMs + staleMs);
 }
 
