@@ -55,6 +55,13 @@ test('a hub forgets a server that is removed', () => {
   expect(gapsAtEndOf('worker')).toBe(1);
 });
 
+test('a hub keeps nothing about a member outside its table', () => {
+  const { mesh, other, gapsAtEndOf } = start();
+  probe(mesh, 'stranger', 'unknown');
+  other.sendAll({ op: 'plain', id: 'stranger' });
+  expect(gapsAtEndOf('stranger')).toBe(1);
+});
+
 test.each([
   ['had not responded to us', 'failed', 0],
   ['had responded to us as a hub', 'hub', 1],
