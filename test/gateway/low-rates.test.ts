@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { DEFAULT_CONNECTION_LIMITS } from '../../src/gateway/admission.js';
 import { Allowance } from '../../src/gateway/limits/allowance.js';
 import { defineMessage } from '../../src/index.js';
+import { ask, clientWorld } from '../client/world.js';
 import { gatewayWorld } from './world.js';
 
 const note = defineMessage<number>(129);
@@ -65,4 +66,13 @@ test.each([
   expect(world.a.stats().leafOverRate).toBe(100 - allowed);
   await flood(500);
   expect(leaf.bye).toContain('abusive');
+});
+
+test("a client's pongs do not use up a low rate", async () => {
+  const w = await clientWorld(1, { limits: { messagesPerS: 0.05 } });
+  w.servers[0].cluster.handle(ask, () => 'yes');
+  const client = w.client('ada');
+  await w.wait(client.whenReady());
+  await w.h.clock.advance(60_000);
+  expect(await w.wait(client.request(ask, 1), 500)).toBe('yes');
 });

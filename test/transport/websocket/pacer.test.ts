@@ -101,3 +101,36 @@ test('the wait for an acknowledgement earns no credit', () => {
   sender.write(new Uint8Array(100), false, 1000);
   expect(sent.filter((message) => message === 'mark')).toHaveLength(2);
 });
+
+test('an earlier time does not count as traffic', () => {
+  const sender = pacer();
+  expect([sender.passes(100, 2000), sender.passes(100, 0)]).toEqual([true, true]);
+});
+
+test('the window shrinks after an idle time', () => {
+  const queuedAfter = (idleMs: number) => {
+    const sender = pacer();
+    sender.write(new Uint8Array(200_000), false, 0);
+    while (sender.receive('ok 0', 1));
+    sender.write(new Uint8Array(200_000), false, idleMs);
+    return sender.queuedBytes;
+  };
+  expect(queuedAfter(4000)).toBe(0);
+  expect(queuedAfter(6000)).toBeGreaterThan(190_000);
+});
+
+test('only a small urgent frame overtakes others', () => {
+  const sent: Message[] = [];
+  const sender = pacer((message) => sent.push(message));
+  sender.write(new Uint8Array(100_000), false, 0);
+  sent.length = 0;
+  for (const bytes of [4097, 4096]) sender.write(new Uint8Array(bytes), true, 0);
+  expect(sent.map(({ length }) => length)).toEqual([4096]);
+});
+
+test('a peer that acknowledges slowly has not stalled', () => {
+  const sender = pacer();
+  sender.write(new Uint8Array(8192), false, 0);
+  sender.receive('ok 0', 1500);
+  expect([sender.isStalled(3000), sender.isStalled(4000)]).toEqual([false, true]);
+});
