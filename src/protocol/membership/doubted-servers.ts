@@ -7,7 +7,7 @@
  * | the server returns | no, because links and the tree report what was missed |
  * | its address refuses, or the seed drops it once it is dead | if a probe or a dial has found it silent |
  * | it leaves | unless it had left before we found it silent |
- * | a successor has its address | if the silence began before that one started, or we met that one over 5 s late |
+ * | a successor has its address | if the silence began before that one started, or we were apart within 5 s of that |
  * | a new process has its id | yes |
  * | it is removed from the table | yes |
  *
@@ -29,6 +29,7 @@ const SILENCE_PER_PAUSE = 30;
 export interface ServersContext extends DoubtContext {
   readonly pings: Pick<Pings, 'pingDead'>;
   readonly health: { readonly score: number };
+  readonly pausedUntilMs: number;
 }
 
 interface Owner {
@@ -49,6 +50,8 @@ export class DoubtedServers {
   readonly #endedMs = new WeakMap<MemberRow, number>();
   /** The incarnation with which a server in doubt has returned. */
   readonly #returned = new WeakMap<MemberRow, bigint>();
+  /** When a server last returned, or when we met it, if that was late. */
+  readonly #apartUntilMs = new WeakMap<MemberRow, number>();
   /** The servers that a seed has listed. */
   readonly #listed = new WeakSet<MemberRow>();
 
@@ -78,7 +81,17 @@ export class DoubtedServers {
     if (row.state === 'dead') {
       if (previous === 'alive' || previous === 'suspect') this.#died(row);
     } else if (row.state === 'leaving') this.#left(row);
-    else if (row.state === 'alive') this.#responded(row);
+    else if (row.state === 'alive') {
+      if (previous === 'unknown' ? this.#wasMetLate(row) : previous !== 'alive')
+        this.#apartUntilMs.set(row, this.context.nowMs);
+      this.#responded(row);
+    }
+  }
+
+  /** Whether we both had been running for a while when we met. */
+  #wasMetLate(row: MemberRow): boolean {
+    const { context } = this;
+    return row.sinceMs > Math.max(context.nowMs + context.aheadMs(row.version), context.self.sinceMs) + SKEW_MS;
   }
 
   /**
@@ -174,12 +187,15 @@ export class DoubtedServers {
 
   /**
    * After a quick restart nobody is refused, and the successor explains the silence. If we met it late, we may have
-   * been away ourselves, and have noticed the silence late too.
+   * been away ourselves, and have noticed the silence late too. If we had just been apart from its predecessor, that
+   * one may have ended before it could tell us what we missed.
    */
   #replaced(doubt: ServerDoubt, successor: MemberRow): void {
-    const startMs = incarnationMs(this.context, successor);
-    const { silentMs = doubt.row.stateMs } = doubt;
-    this.#end(doubt, silentMs < startMs || successor.sinceMs > startMs + SKEW_MS);
+    const { context } = this;
+    const startMs = incarnationMs(context, successor);
+    const { row, silentMs = row.stateMs } = doubt;
+    const apartUntilMs = Math.max(this.#apartUntilMs.get(row) ?? Number.NEGATIVE_INFINITY, context.pausedUntilMs);
+    this.#end(doubt, silentMs < startMs || successor.sinceMs > startMs + SKEW_MS || apartUntilMs > startMs - SKEW_MS);
   }
 
   /** Dials now, and again for as long as the doubt lasts. */

@@ -257,6 +257,69 @@ describe('a successor at the same address', () => {
     expect([gaps(0), gaps(1)]).toEqual([[2], [2]]);
   });
 
+  for (const [afterMs, expected] of [
+    [-3000, [2]],
+    [0, [2]],
+    [8000, []],
+  ] as const) {
+    test(`causes ${expected.length} gaps if it started ${afterMs} ms after we woke`, 5, (seed) => {
+      const { sim, gaps, replace } = start(seed);
+      sim.leave(1);
+      sim.run(5000);
+      sim.suspend(0, 40_000);
+      sim.run(40_000 + afterMs);
+      sim.crash(2, 'silent');
+      replace(2);
+      sim.run(2 * MINUTE_MS);
+      expect(gaps(0)).toEqual(expected);
+    });
+  }
+
+  for (const [afterMs, expected] of [
+    [0, 1],
+    [6000, 0],
+  ] as const) {
+    for (const isNew of [false, true]) {
+      const event = isNew ? 'met us late' : 'returned';
+      test(`causes ${expected} gaps ${afterMs} ms after its predecessor ${event}`, 5, (seed) => {
+        const { sim, dns, leaf, gaps } = start(seed);
+        const server = isNew ? sim.addMember() : 2;
+        const address = sim.address(server);
+        dns.add(address);
+        sim.partition([[0, 1, 2, 3, leaf].filter((one) => one !== server), [server]]);
+        sim.join(server, 'app');
+        sim.run(30_000);
+        sim.heal();
+        for (let ms = 0; ms < MINUTE_MS && sim.state(0, server) !== 'alive'; ms++) sim.run(1);
+        sim.run(afterMs);
+        sim.crash(server, 'silent');
+        sim.join(sim.addMember({ address }), 0);
+        sim.run(2 * MINUTE_MS);
+        expect(gaps(0).length).toBe(expected);
+      });
+    }
+  }
+
+  test('causes no gap after a server that had just joined', 5, (seed) => {
+    const { sim, replace } = start(seed);
+    const first = replace(3);
+    sim.run(2000);
+    sim.crash(first, 'silent');
+    replace(3);
+    sim.run(2 * MINUTE_MS);
+    expect(sim.losses).toEqual([]);
+  });
+
+  test('causes no gap at a server that has just joined', 5, (seed) => {
+    const { sim, replace } = start(seed);
+    replace(3);
+    sim.run(2000);
+    sim.crash(2, 'silent');
+    replace(2);
+    sim.run(2 * MINUTE_MS);
+    expect(sim.losses).toEqual([]);
+  });
+
   test('is itself doubted while its predecessor counts as alive', 5, (seed) => {
     const { sim, dns, gaps, core, replace } = start(seed);
     sim.crash(2, 'silent');
