@@ -75,5 +75,5 @@ test('leaves whose gateway dies', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 8a40851b7bb892d6, told c2f132f3, counters 51843251"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 75392d9af3bd341d, told 8ae86978, counters 83159730"`);
 });

@@ -55,6 +55,17 @@ test('a call after a short sleep does not wait for a backlog', async () => {
   expect(b.notes.at(-1)).toBe('awake');
 });
 
+test('an unconfirmed call does not wait for a long replay', async () => {
+  const { w, a, b, tab } = await tabWorld();
+  tab.device.bytesPerS = 8000;
+  for (let i = 0; i < 240; i++) void a.cluster.broadcast(note, `${i}`.padEnd(4000));
+  await w.run(1000);
+  tab.device.silence();
+  outcomeOf(tab.cluster.send(b.cluster.id, note, 'again'));
+  await w.run(5000);
+  expect([b.notes.at(-1), tab.notes.length < 20]).toEqual(['again', true]);
+});
+
 test('a wall clock that is set forward delays calls by a round trip', async () => {
   const { w, b, tab } = await tabWorld();
   tab.device.wallMs += 86_400_000;
