@@ -170,6 +170,7 @@ export class Socket {
   #isReadQueued = false;
   #isEnded = false;
   #isClosed = false;
+  #isAborted = false;
 
   constructor(readonly host: Host) {
     host.sockets.add(this);
@@ -217,6 +218,12 @@ export class Socket {
     for (const segment of this.#unread.splice(0)) this.peer.#free(segment);
   }
 
+  /** Closes without reading on. If data is still unsent, the kernel resets the connection when more arrives. */
+  abort(): void {
+    this.#isAborted = true;
+    this.close();
+  }
+
   #send(retryMs = RETRY_MS_MIN): void {
     const { host, peer } = this;
     const { world, time } = host;
@@ -249,6 +256,7 @@ export class Socket {
   }
 
   #arrive(segment: Segment): void {
+    if (this.#isAborted && segment.bytes && this.#unsent.length > 1 && !this.isSilent) this.reset();
     if (this.#isClosed) this.peer.#free(segment);
     else this.#unread.push(segment);
     this.#queueRead();

@@ -59,7 +59,7 @@ class SimulatedWebSocket extends PushedSocket {
   #end(why: { code: number; reason: string }): void {
     if (this.readyState === CLOSED) return;
     this.readyState = CLOSED;
-    this.host.write(() => this.#socket?.close());
+    this.host.write(() => this.#socket?.abort());
     this.emit({ type: 'close', ...why });
   }
 }

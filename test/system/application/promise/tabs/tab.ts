@@ -92,9 +92,8 @@ export class Tab {
   }
 
   /** The page runs nothing. Its clocks go on, and its socket keeps what arrives. */
-  async freeze(): Promise<void> {
+  async freeze(ms = this.#duration()): Promise<void> {
     const { fleet, page, process } = this;
-    const ms = this.#duration();
     page.setHidden(true, BACKGROUND_TIMER_MS);
     await this.#lastCalls();
     page.emit('freeze');
@@ -156,12 +155,12 @@ export class Tab {
   async backlog(meanwhile: () => Promise<unknown>): Promise<void> {
     const { fleet, ledger, process } = this;
     const { app } = fleet;
-    const [bytesPerS, ms] = [fleet.oneOf(...SLOW_RATES), fleet.between(10_000, 180_000)];
+    const [bytesPerS, ms] = [fleet.oneOf(...SLOW_RATES), fleet.between(fleet.oneOf(10_000, 130_000), 180_000)];
     const isUpload = fleet.oneOf(true, false, false, false);
     const [from, to] = isUpload ? [process, ledger.service] : [ledger.service, process];
     const kind = fleet.oneOf(...(isUpload ? this.kinds : this.incomingKinds));
     const bytes = fleet.oneOf(4000, 4000, 30_000);
-    const count = Math.min(isUpload ? 40 : 300, Math.ceil((bytesPerS * ms) / 1000 / bytes));
+    const count = Math.min(isUpload ? 40 : 400, Math.ceil((bytesPerS * ms) / 1000 / bytes));
     this.#log(`has ${bytesPerS} B/s, and ${isUpload ? 'sends' : 'is sent'} ${count} × ${kind} of ${bytes} B`);
     process.throttle(bytesPerS);
     const takesMs = (1000 * count * bytes) / bytesPerS;
@@ -171,7 +170,8 @@ export class Tab {
       if (n % 10 === 9) await app.sleep(100);
     }
     await fleet.wait(0, Math.floor(takesMs));
-    await meanwhile();
+    // Most other faults end the connection, and the backlog with it.
+    await (this.#sometimes() ? this.freeze(fleet.between(5000, 60_000)) : meanwhile());
     await app.sleep(Math.max(0, fromMs + takesMs - app.nowMs));
     this.backlogs.push({ fromMs, untilMs: app.nowMs });
     this.#log('has a fast link again');

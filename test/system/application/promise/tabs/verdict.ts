@@ -56,13 +56,13 @@ export class Verdict {
     // It cannot know whether the request ran, so it never sends one again.
     if (kind === 'request' && !(from instanceof Member) && settled?.error)
       this.counts.add("excuse: a client's request ends with its connection");
-    else if (this.#hasWaitedForReplay(call)) this.counts.add("excuse: a request's timeout ends during a slow replay");
+    else if (this.#hasWaitedForReplay(call)) this.counts.add("excuse: a call's timeout ends during a slow replay");
     else this.app.fail(`${what} has not arrived: ${describe(call)}, ${settled?.error?.message ?? 'without an error'}`);
   }
 
-  /** A leaf sends nothing until it has read its replay. The response could not have passed that either. */
+  /** A leaf's request waits for the member list, and a channel message for its subscription. Both follow the replay. */
   #hasWaitedForReplay({ kind, from, calledMs, settled }: Call): boolean {
-    if (kind !== 'request' || settled?.error?.code !== 'ERR_TIMEOUT') return false;
+    if ((kind !== 'request' && kind !== 'channel') || settled?.error?.code !== 'ERR_TIMEOUT') return false;
     const isSlow = this.#tabOf(from)?.backlogs.some(
       ({ fromMs, untilMs }) => fromMs < calledMs && settled.atMs <= untilMs,
     );
