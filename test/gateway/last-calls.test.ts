@@ -1,0 +1,98 @@
+/** A leaf that leaves resolves only the calls that its gateway's limits let pass. */
+import { expect, test } from 'vitest';
+import type { ConnectionLimits } from '../../src/gateway/gateway.js';
+import { defineMessage, type GossipError } from '../../src/index.js';
+import { gatewayWorld } from './world.js';
+
+const note = defineMessage<[number, Uint8Array]>(129);
+const upTo = (length: number) => Array.from({ length }, (_, n) => n);
+
+async function start(limits: Partial<ConnectionLimits>) {
+  const { h, a, leaf: create } = await gatewayWorld({ limits });
+  const { leaf, link, join } = await create();
+  await join();
+  const seen = { arrived: [] as number[], resolved: [] as number[], errors: new Set<string>() };
+  a.on(note, ({ data }) => void seen.arrived.push(data[0]));
+  let next = 0;
+  const send = (count: number, bytes = 1) => {
+    for (const n of upTo(count).map(() => next++)) {
+      leaf.broadcast(note, [n, new Uint8Array(bytes)]).then(
+        () => seen.resolved.push(n),
+        (error: GossipError) => seen.errors.add(error.code),
+      );
+    }
+  };
+  const leave = async (withinMs: number, options = {}) => {
+    await h.within(leaf.leave(options), withinMs);
+    await h.clock.advance(1000);
+    seen.resolved.sort((x, y) => x - y);
+  };
+  return { h, leaf, link, seen, send, leave };
+}
+
+test.each([
+  [{ messagesPerS: 0.5 }, 8, 1],
+  [{ bytesPerS: 20_000 }, 6, 15_000],
+  [{}, 456, 1],
+])('leave() waits for the rate %j', async (limits, count, bytes) => {
+  const { seen, send, leave } = await start(limits);
+  send(count, bytes);
+  await leave(20_000);
+  expect(seen).toEqual({ arrived: upTo(count), resolved: upTo(count), errors: new Set() });
+});
+
+test.each([0, undefined])('a whole burst leaves at once with timeoutMs %s', async (timeoutMs) => {
+  const { seen, send, leave } = await start({});
+  send(400);
+  await leave(100, { timeoutMs });
+  expect(seen).toEqual({ arrived: upTo(400), resolved: upTo(400), errors: new Set() });
+});
+
+test.each([
+  [{ messagesPerS: 0.5 }, 0, 1, 1],
+  [{ messagesPerS: 0.5 }, 5000, 1, 3],
+  [{ messagesPerS: 5 }, 0, 1, 10],
+  [{ bytesPerS: 20_000 }, 0, 15_000, 2],
+])('rejects what %j does not allow within %i ms', async (limits, timeoutMs, bytes, count) => {
+  const { seen, send, leave } = await start(limits);
+  send(30, bytes);
+  await leave(timeoutMs + 100, { timeoutMs });
+  expect(seen).toEqual({ arrived: upTo(count), resolved: upTo(count), errors: new Set(['ERR_CLOSED']) });
+});
+
+test('a burst that was just used is not counted again', async () => {
+  const { h, seen, send, leave } = await start({ messagesPerS: 5 });
+  send(5);
+  await h.clock.advance(100);
+  send(10);
+  await leave(100, { timeoutMs: 0 });
+  expect(seen).toEqual({ arrived: upTo(10), resolved: upTo(10), errors: new Set(['ERR_CLOSED']) });
+});
+
+test('a closing page ends the wait, and sends the rest', async () => {
+  const { h, leaf, seen, send, leave } = await start({ messagesPerS: 5 });
+  send(30);
+  void leaf.leave();
+  await h.clock.advance(0);
+  await leave(100, { timeoutMs: 0 });
+  expect(seen.resolved).toEqual(upTo(10));
+  expect(seen.arrived).toEqual(upTo(10));
+});
+
+test('a leaf without a gateway does not wait', async () => {
+  const { h, link, seen, send, leave } = await start({ messagesPerS: 0.5 });
+  link.to = undefined;
+  link.socket?.terminate();
+  await h.clock.advance(100);
+  send(8);
+  await leave(1100);
+  expect(seen).toEqual({ arrived: [], resolved: [], errors: new Set(['ERR_CLOSED']) });
+});
+
+test('a last call above the largest payload rejects', async () => {
+  const { seen, send, leave } = await start({ messagesPerS: 2, payloadBytesMax: 1000 });
+  send(3);
+  send(1, 2000);
+  await leave(100);
+  expect(seen).toEqual({ arrived: upTo(3), resolved: upTo(3), errors: new Set(['ERR_TOO_LARGE']) });
+});
