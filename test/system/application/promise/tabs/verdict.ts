@@ -63,10 +63,10 @@ export class Verdict {
   /** A leaf's request waits for the member list, and a channel message for its subscription. Both follow the replay. */
   #hasWaitedForReplay({ kind, from, calledMs, settled }: Call): boolean {
     if ((kind !== 'request' && kind !== 'channel') || settled?.error?.code !== 'ERR_TIMEOUT') return false;
-    const isSlow = this.#tabOf(from)?.backlogs.some(
-      ({ fromMs, untilMs }) => fromMs < calledMs && settled.atMs <= untilMs,
+    return (this.#tabOf(from)?.backlogs ?? []).some(
+      ({ fromMs, untilMs }) =>
+        fromMs < calledMs && settled.atMs <= untilMs && this.#hasConnected(from, fromMs, settled.atMs),
     );
-    return isSlow === true && this.#hasConnected(from, calledMs - SWITCH_MS, settled.atMs);
   }
 
   #lacking(receiver: Process, byMs: number): Call[] {
