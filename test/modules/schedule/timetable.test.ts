@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Timetable } from '../../../src/modules/schedule/timetable.js';
+import { Parser, Timetable } from '../../../src/modules/schedule/timetable.js';
 import { code } from '../../support/cluster-harness.js';
 
 function firings(expression: string, from: string, count: number): string[] {
@@ -68,4 +68,10 @@ test.each(['UTC', 'utc', 'GMT', 'CET', 'cet', 'EST', 'MST', 'HST', 'PRC', 'GB', 
 
 test('an abbreviation does not hide the warning about an expression', () => {
   expect(new Timetable('0 * /2 * * *', 'BST', 0).warning).toMatch(/Asia\/Dhaka.*has a space before/);
+});
+
+test('many schedules warn once of each abbreviation', () => {
+  const parser = new Parser();
+  const warns = (zone: string) => new Timetable('@daily', zone, 0, parser).warning !== undefined;
+  expect(['PST', 'PST', 'pst', 'BST'].filter(warns)).toEqual(['PST', 'BST']);
 });
