@@ -9,7 +9,8 @@
  * | has waited out its pause, and is idle  | 0, so it gets one call   | 1                                     |
  *
  * With nobody paused, all costs are 0, which is round-robin. A handler that throws at once has no open calls, and would
- * attract all of them. So its exceptions count as open calls, until it responds or for the length of a pause.
+ * attract all of them. So its exceptions count as open calls, until it responds or for one timeout: if it were spared for
+ * longer, a short fault would overload the others. That time doubles while it keeps throwing, up to the length of a pause.
  */
 import type { Clock } from '../../base/clock.js';
 import type { Member, MemberId } from '../../index.js';
@@ -28,13 +29,20 @@ interface Pause {
   readonly untilMs: number;
 }
 
+interface Exceptions {
+  count: number;
+  /** For how long they count, and until when. */
+  readonly forMs: number;
+  readonly untilMs: number;
+}
+
 const free = (): number => 0;
 const pauseMs = (timeoutMs: number): number => Math.max(PAUSE_MS_MIN, PAUSE_TIMEOUTS * timeoutMs);
 
 export class HungMembers {
   readonly #timedOut = new Set<MemberId>();
   readonly #paused = new Map<MemberId, Pause>();
-  readonly #exceptions = new Map<MemberId, { count: number; readonly untilMs: number }>();
+  readonly #exceptions = new Map<MemberId, Exceptions>();
 
   /** @param open - has only members with open calls, also those that are no longer in the group. */
   constructor(
@@ -56,7 +64,10 @@ export class HungMembers {
     const nowMs = this.clock.now();
     const exceptions = this.#exceptions.get(id);
     if (exceptions && nowMs < exceptions.untilMs) exceptions.count++;
-    else this.#exceptions.set(id, { count: 1, untilMs: nowMs + pauseMs(timeoutMs) });
+    else {
+      const forMs = exceptions ? Math.min(2 * exceptions.forMs, pauseMs(timeoutMs)) : timeoutMs;
+      this.#exceptions.set(id, { count: 1, forMs, untilMs: nowMs + forMs });
+    }
   }
 
   /** Its handler has responded in time, or it has left the group. */

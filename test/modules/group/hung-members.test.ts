@@ -158,12 +158,14 @@ test('a member that throws at once does not attract all calls', async () => {
   await h.clock.advance(10_000);
   handlers[0] = failing('the database refuses connections');
   handlers[1] = () => 1;
-  // Its exceptions count for 5 s, so that it can show its recovery.
-  for (const _ of range(2)) {
+  // Its exceptions count for one timeout, and then for twice as long each time, up to 5 s.
+  for (const forMs of [100, 200, 400, 800, 1600, 3200, 5000, 5000]) {
     runs.fill(0);
-    for (const _ of range(20)) await burst(1);
-    expect([3, 4]).toContain(runs[0]);
-    await h.clock.advance(5000);
+    for (const _ of range(10)) await burst(1);
+    await h.clock.advance(forMs - 1);
+    for (const _ of range(10)) await burst(1);
+    expect([3, 4], `for ${forMs} ms`).toContain(runs[0]);
+    await h.clock.advance(1);
   }
 });
 
