@@ -1,9 +1,12 @@
 /** The largest payload that a browser may send. Several options bound it, so errors name the one that applies. */
 import { HEAD_BYTES } from './call-window.js';
+import { utf8Bytes } from './normalize.js';
 
-/** The most that a frame needs beside its payload: in the protocol of members, and in that of clients. */
+/** The most that a member's frame needs beside its payload, for header, ids, tag and cipher. */
 export const MEMBER_FRAME_HEAD_BYTES = 2048;
-export const CLIENT_FRAME_HEAD_BYTES = 300;
+/** The most that a browser's frame needs beside its payload and its strings. A leaf's is forwarded, maybe encrypted. */
+export const LEAF_FRAME_HEAD_BYTES = HEAD_BYTES;
+export const CLIENT_FRAME_HEAD_BYTES = 24;
 /** A browser's burst, in seconds at its full rate. A payload must fit one burst. */
 export const BURST_S = 2;
 /** What a leaf's store needs. Source: twice its page, which may end with a large entry. */
@@ -12,6 +15,12 @@ export const STORE_PAYLOAD_BYTES = 256 * 1024;
 /** A leaf's own limits, in place of the option that a gateway names. */
 export const OWN_FRAMES = "this leaf's limits.frameBytesMax";
 export const OWN_DECOMPRESSED = "this leaf's limits.decompressedBytesMax";
+
+/** The largest payload of a packet. If frames set the limit, its tag, name or other strings take some of it. */
+export function payloadRoom(bytesMax: number, option: string | undefined, ...fields: unknown[]): number {
+  if (option !== 'frameBytesMax' && option !== OWN_FRAMES) return bytesMax;
+  return fields.reduce<number>((room, one) => room - (typeof one === 'string' ? utf8Bytes(one) : 0), bytesMax);
+}
 
 /**
  * Describes a payload above the limit.

@@ -3,10 +3,11 @@ import { describe, expect, test } from 'vitest';
 import { payloadTooLarge } from '../../src/base/payload-limit.js';
 import type { Subscription } from '../../src/client/index.js';
 import type { ConnectionLimits, Gateway } from '../../src/gateway/gateway.js';
-import type { ClusterOptions } from '../../src/index.js';
+import { type ClusterOptions, defineMessage, defineRequest } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { ask, chat, clientWorld } from '../client/world.js';
 import { code } from '../support/cluster-harness.js';
+import { gatewayWorld } from './world.js';
 
 const MIB = 2 ** 20;
 const RAISED = { frameBytesMax: 16 * MIB, decompressedBytesMax: 16 * MIB };
@@ -63,10 +64,44 @@ test.each(['leaf request', 'leaf publish'] as const)("a %s fails for the leaf's 
   expect(route.connections).toBe(1);
 });
 
-test("a client's request may almost fill a frame", async () => {
-  const { send, route } = await start('client request', {}, { frameBytesMax: 200_000 }, {});
-  await expect(send(199_690)).resolves.toBe('saved');
+test.each(['client request', 'leaf request'] as const)('a %s may almost fill a frame', async (kind) => {
+  const { send, route } = await start(kind, {}, { frameBytesMax: 65_536 }, {});
+  await expect(send(65_536 - 110)).resolves.toBe('saved');
   expect(route.connections).toBe(1);
+});
+
+/** Sends payloads of each size near a frame of 16 KiB. @returns how many were accepted. */
+async function sendNearFrame(send: (data: Uint8Array) => Promise<unknown>): Promise<number> {
+  let accepted = 0;
+  for (let bytes = 16_384 - 330; bytes <= 16_384; bytes++) {
+    await send(new Uint8Array(bytes)).then(
+      () => accepted++,
+      (error) => expect(error).toEqual(code('ERR_TOO_LARGE', /frameBytesMax/)),
+    );
+  }
+  return accepted;
+}
+
+test("a long name counts towards a client's frame", async () => {
+  const long = defineRequest<Uint8Array, string>('n'.repeat(200));
+  const w = await clientWorld(1, { expose: [long] }, { limits: { frameBytesMax: 16_384 } });
+  w.servers[0].cluster.handle(long, () => 'saved');
+  const client = w.client('ada');
+  expect(await sendNearFrame((data) => w.wait(client.request(long, data)))).toBeGreaterThan(100);
+  expect(client.route.connections).toBe(1);
+});
+
+test.each([undefined, 't'.repeat(200)])("a leaf's largest broadcast reaches all servers, case %#", async (tag) => {
+  const note = defineMessage<Uint8Array>(60_000);
+  const { h, b, leaf: create } = await gatewayWorld({}, { limits: { frameBytesMax: 16_384 }, tags: tag ? [tag] : [] });
+  const { leaf, join } = await create();
+  await join();
+  let received = 0;
+  b.on(note, () => void received++);
+  const accepted = await sendNearFrame((data) => h.within(leaf.broadcast(note, data, { tag }), 1000));
+  await h.clock.advance(1000);
+  expect(accepted).toBeGreaterThan(tag ? 20 : 220);
+  expect([received, leaf.stats().attached]).toEqual([accepted, 1]);
 });
 
 test('at an older gateway, the error names both candidates', () => {

@@ -3,7 +3,7 @@
  * exceeds the limit.
  */
 import { HEAD_BYTES } from '../../base/call-window.js';
-import { BURST_S, MEMBER_FRAME_HEAD_BYTES, raiseText, STORE_PAYLOAD_BYTES } from '../../base/payload-limit.js';
+import { BURST_S, LEAF_FRAME_HEAD_BYTES, raiseText, STORE_PAYLOAD_BYTES } from '../../base/payload-limit.js';
 import { TokenBucket } from '../../base/token-bucket.js';
 import type { LeafTerms } from '../../wire/packet.js';
 import type { ConnectionLimits } from '../admission.js';
@@ -77,7 +77,7 @@ export class Allowance {
 
 /** A warning for each limit that is too low for the store of a leaf. */
 export function storeWarnings(limits: ConnectionLimits, frameBytesMax: number): string[] {
-  return payloadBounds(limits, frameBytesMax - MEMBER_FRAME_HEAD_BYTES)
+  return payloadBounds(limits, frameBytesMax - LEAF_FRAME_HEAD_BYTES)
     .filter(({ bytes }) => bytes < STORE_PAYLOAD_BYTES)
     .map(({ option, bytes }) => {
       const problem = `this gateway exposes a store, which stops syncing in a leaf that must send over ${bytes} bytes at once`;
