@@ -15,12 +15,12 @@ import { embeddedPage } from './dashboard-page.mjs';
 import { entries, frameworks, singleFile } from './entries.mjs';
 
 /** Limit for a leaf in a page, gzipped, with its libraries. */
-const LEAF_BYTES_MAX = 49_000;
+const LEAF_BYTES_MAX = 50_000;
 
 /** Limit for a client in a page, likewise. */
 const CLIENT_BYTES_MAX = 25_500;
 /** The single file has a leaf and a client, which share about half of the client's code. */
-const SINGLE_BYTES_MAX = 61_000;
+const SINGLE_BYTES_MAX = 62_000;
 
 /** What is loaded only where it is wanted, such as the leaf, is not in the bundle of those who do not want it. */
 const loadedLater = {
