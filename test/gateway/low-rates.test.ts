@@ -53,6 +53,16 @@ test('packets outside the window lend at most one window', () => {
 });
 
 test.each([
+  [{ messagesPerS: 10 }, 1],
+  [{ bytesPerS: 10_000, payloadBytesMax: 1000 }, 1000],
+])('a repaid loan does not enlarge the burst of %j', (limits, bytes) => {
+  const allowance = new Allowance({ ...DEFAULT_CONNECTION_LIMITS, ...limits });
+  const taken = (take: () => boolean) => Array.from({ length: 100 }, take).filter(Boolean).length;
+  expect(taken(() => allowance.takeOutsideWindow(bytes, 0))).toBe(20);
+  expect(taken(() => allowance.take(bytes, 60_000))).toBe(20);
+});
+
+test.each([
   ['ping', 11],
   ['ack', 1],
 ] as const)('a flood of %s packets is limited, and ends the connection', async (type, allowed) => {

@@ -20,6 +20,7 @@ export class Allowance {
   readonly terms: LeafTerms;
   readonly #messages: TokenBucket;
   readonly #bytes: TokenBucket;
+  readonly #burst: { readonly messages: number; readonly bytes: number };
   readonly #control = new TokenBucket(CONTROL_PER_S, CONTROL_PER_S * BURST_S);
   /** What packets outside the window have taken since the latest confirmation. The window may overdraw as much. */
   #lentMessages = 0;
@@ -29,8 +30,9 @@ export class Allowance {
   constructor(limits: ConnectionLimits, frameRoomBytes = Number.POSITIVE_INFINITY) {
     const { messagesPerS, bytesPerS, metadataBytesMax } = limits;
     // At least one, or a very low rate would let nothing pass.
-    this.#messages = new TokenBucket(messagesPerS, Math.max(1, messagesPerS * BURST_S));
-    this.#bytes = new TokenBucket(bytesPerS, bytesPerS * BURST_S);
+    this.#burst = { messages: Math.max(1, messagesPerS * BURST_S), bytes: bytesPerS * BURST_S };
+    this.#messages = new TokenBucket(messagesPerS, this.#burst.messages);
+    this.#bytes = new TokenBucket(bytesPerS, this.#burst.bytes);
     const bounds = payloadBounds(limits, frameRoomBytes);
     const { option, bytes: payloadBytesMax } = bounds.reduce((least, one) => (one.bytes < least.bytes ? one : least));
     this.terms = {
@@ -44,8 +46,13 @@ export class Allowance {
 
   /** Subtracts a packet of the window. @returns whether the leaf may send it. */
   take(bytes: number, nowMs: number): boolean {
-    if (this.#messages.available(nowMs) + this.#lentMessages < 1) return false;
-    if (this.#bytes.available(nowMs) + this.#lentBytes < bytes) return false;
+    const messagesLeft = this.#messages.available(nowMs);
+    const bytesLeft = this.#bytes.available(nowMs);
+    // What has been earned back must not be granted twice.
+    if (messagesLeft + this.#lentMessages > this.#burst.messages)
+      this.#lentMessages = this.#burst.messages - messagesLeft;
+    if (bytesLeft + this.#lentBytes > this.#burst.bytes) this.#lentBytes = this.#burst.bytes - bytesLeft;
+    if (messagesLeft + this.#lentMessages < 1 || bytesLeft + this.#lentBytes < bytes) return false;
     this.#messages.spend(1, nowMs);
     this.#bytes.spend(bytes, nowMs);
     return true;
