@@ -8,7 +8,7 @@ import { VirtualClock } from '../../support/virtual-clock.js';
 const voters = ['a', 'b', 'c', 'd', 'e'];
 
 /** Starts a request. Only `leader` responds. */
-function search(leader: string | undefined, leadership?: Leadership) {
+function search(leader: string | undefined, leadership?: Leadership, idempotent = true) {
   const clock = new VirtualClock();
   const asked: string[] = [];
   const owner = {
@@ -27,13 +27,22 @@ function search(leader: string | undefined, leadership?: Leadership) {
     },
   };
   const client = new LeaderClient(owner, 2000, new AbortController().signal);
-  return { clock, asked, result: client.send({ do: 'query', value: null }, {}) };
+  return { clock, owner, asked, result: client.send({ do: 'query', value: null }, { idempotent }) };
 }
 
 test('a former leader and voters that left cost little time', async () => {
   const { clock, asked, result } = search('e', { leader: 'a', token: 1, mine: false });
   await clock.advance(100);
   expect(asked).toEqual(voters);
+  expect(await result).toBe('done');
+});
+
+test('a request that cannot be repeated waits for the next leader', async () => {
+  const { clock, owner, asked, result } = search('e', { leader: 'a', token: 1, mine: false }, false);
+  await clock.advance(100);
+  owner.leadership = { leader: 'e', token: 2, mine: false };
+  await clock.advance(100);
+  expect([...new Set(asked)]).toEqual(['a', 'e']);
   expect(await result).toBe('done');
 });
 
