@@ -14,7 +14,7 @@ function scenario(name: string, play: (app: Application, gone: Server, last: Ser
   test(name, async () => {
     const app = new Application(RUN_SEED, { workloads: [] });
     await run(app, async () => {
-      const [gone, last] = [app.addServer(), app.addServer()];
+      const [gone, last] = [app.addServer(), app.addServer({ requestTimeoutMs: 60_000 })];
       await app.sleep(1000);
       await play(app, gone, last);
       const sinceMs = app.nowMs;
@@ -31,6 +31,16 @@ scenario('a response to a caller that has left delays nothing', async (app, gone
   await leave(app, gone);
   gone.powerOff();
   await app.sleep(1500);
+});
+
+scenario('a response to a caller that left long ago delays nothing', async (app, gone, last) => {
+  await last.run(() => last.cluster.handle(WORK, () => sleep(45_000)));
+  gone.spawn(() => gone.cluster.request(last.cluster.id, WORK, null, { timeoutMs: 60_000 }));
+  await app.sleep(100);
+  await leave(app, gone);
+  gone.powerOff();
+  await app.sleep(43_000);
+  expect(last.cluster.member(gone.cluster.id)?.state).toBe('dead');
 });
 
 scenario('a message through a gateway that has left is reported', async (app, gone, last) => {
