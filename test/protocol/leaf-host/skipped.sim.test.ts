@@ -53,6 +53,49 @@ test('ignores a sender that was present since the join', 1, (seed) => {
   expect(learn(sender, skippedId)).toBe(0);
 });
 
+for (const afterMs of [1100, 2500, 4500]) {
+  test(`reports a sender that returns ${afterMs} ms after the join`, 3, (seed) => {
+    const { sim, leaves } = world(seed, { members: 3 });
+    const [leaf = 0] = leaves;
+    sim.leave(1);
+    sim.run(6000);
+    sim.partition([[0, 1, leaf], [2]]);
+    sim.run(30_000);
+    sim.broadcast(2, 'missed');
+    sim.run(90_000);
+    sim.restart(1);
+    sim.join(1, 0);
+    const returnMs = sim.nowMs + afterMs;
+    sim.run(100);
+    sim.handOver(0);
+    sim.run(returnMs - sim.nowMs);
+    expect([sim.gatewayOf(leaf), sim.losses.filter(({ at }) => at === leaf)]).toEqual([1, []]);
+    sim.heal();
+    sim.join(2, 1);
+    sim.run(20_000);
+    expect(sim.losses.filter(({ at }) => at === leaf).map(({ member }) => member)).toEqual([2]);
+  });
+}
+
+test('ignores senders that came with a late table', 3, (seed) => {
+  const { sim, leaves } = world(seed, { members: 3 });
+  const [leaf = 0] = leaves;
+  sim.broadcast(2, 'early');
+  sim.run(70_000);
+  const next = sim.addMember();
+  sim.gateway(next);
+  sim.join(next, 1);
+  sim.join(leaf, next);
+  for (let ms = 0; ms < 1000 && sim.state(next, 1) !== 'alive'; ms += 0.1) sim.run(0.1);
+  sim.closeGateway(1);
+  sim.suspend(1, 3000);
+  sim.handOver(0);
+  sim.run(2500);
+  expect([sim.gatewayOf(leaf), sim.state(next, 2)]).toEqual([next, 'unknown']);
+  sim.run(10_000);
+  expect(sim.losses.filter(({ member }) => member === 2)).toEqual([]);
+});
+
 test('reports a sender that was suspect after the join', 1, (seed) => {
   const { sim, core, addSender, learn, skippedId } = start(seed);
   const sender = addSender(100);

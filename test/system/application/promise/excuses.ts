@@ -16,7 +16,7 @@ const NOTICED_MS = 3000;
 /** A seed has dropped an address once it has omitted it for this long. */
 const UNLISTED_MS = 4900;
 /** A gateway takes what it learns this soon after its join for the cluster's past. */
-const JOINING_MS = 5000;
+const JOINING_MS = 1000;
 
 /** An accepted message that a subscriber lacks, with no `gap` after it. */
 export interface Loss {
@@ -101,7 +101,7 @@ export const EXCUSES: Record<string, Excuse> = {
     return loss.sent.kind === 'broadcast' && endedWithIt(loss) && fleet.replicas.some(isSuccessor);
   },
 
-  "the sender returned within 5 s of the join of a leaf's new gateway": ({ fleet, sent, subscriber, sender, atMs }) =>
+  "the sender returned within 1 s of the join of a leaf's new gateway": ({ fleet, sent, subscriber, sender, atMs }) =>
     sent.kind === 'broadcast' &&
     cutAt(sender, atMs) !== undefined &&
     fleet.replicas.some(
