@@ -169,6 +169,19 @@ test('a member that throws at once does not attract all calls', async () => {
   }
 });
 
+test("a response ends the count of a member's exceptions", async () => {
+  const { h, group, handlers, burst, timeOut } = await hungFleet(3);
+  await timeOut();
+  handlers.fill(failing('the database refuses connections'), 1);
+  await burst(20);
+  handlers.fill(() => 1, 1);
+  await burst(2);
+  handlers.fill(never);
+  group.requestAny(work, 1, { timeoutMs: 40 }).catch(() => {});
+  await h.clock.advance(10);
+  expect((await burst(1))[0]).toBe(0);
+});
+
 test('each call is overdue by its own timeout', async () => {
   const { h, group, handlers, burst, timeOut } = await hungFleet(2);
   await timeOut();

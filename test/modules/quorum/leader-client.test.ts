@@ -53,3 +53,12 @@ test('a search without a leader slows to four requests a second', async () => {
   await clock.advance(5000);
   expect(asked).toHaveLength(20);
 });
+
+test('the timeout doubles after a round of silent voters', async () => {
+  const { clock, owner, asked } = search(undefined);
+  owner.bring = (name) => new Promise(() => asked.push(name));
+  asked.length = 0;
+  await clock.advance(9000);
+  // Five attempts of 1 s, and then two of 2 s.
+  expect(asked).toHaveLength(7);
+});
