@@ -4,6 +4,7 @@ import { DEFAULT_CONNECTION_LIMITS } from '../../src/gateway/admission.js';
 import { Allowance } from '../../src/gateway/limits/allowance.js';
 import { defineMessage } from '../../src/index.js';
 import { ask, clientWorld } from '../client/world.js';
+import { Stranger } from './stranger.js';
 import { gatewayWorld } from './world.js';
 
 const note = defineMessage<number>(129);
@@ -76,6 +77,41 @@ test.each([
   expect(world.a.stats().leafOverRate).toBe(100 - allowed);
   await flood(500);
   expect(leaf.bye).toContain('abusive');
+});
+
+test('large packets borrow at most one window of bytes', () => {
+  const allowance = new Allowance({ ...DEFAULT_CONNECTION_LIMITS, bytesPerS: 10_000, payloadBytesMax: 1000 });
+  expect(allowance.takeOutsideWindow(20_000, 0)).toBe(true);
+  expect([allowance.take(10_001, 0), allowance.take(10_000, 0)]).toEqual([false, true]);
+});
+
+test('each ping of the gateway makes one small ack free', async () => {
+  const world = await gatewayWorld({ limits: { messagesPerS: 0.01 }, pingIntervalMs: 1000 });
+  const leaf = await world.client();
+  const pings = () => leaf.got.filter(({ type }) => type === 'ping').length;
+  await world.h.until(() => pings() === 1, 2000);
+  const refused = async (type: 'ping' | 'ack', updates: number) => {
+    const update = { kind: 'state', id: leaf.id, incarnation: 1n, state: 'alive', by: leaf.id } as const;
+    const before = world.a.stats().leafOverRate;
+    for (const seq of [1, 2, 3]) leaf.say({ type, seq, from: leaf.id, news: Array(updates).fill(update) });
+    await world.h.clock.advance(10);
+    return world.a.stats().leafOverRate - before;
+  };
+  // The first takes the burst's only message.
+  expect([await refused('ack', 5), await refused('ping', 5), await refused('ack', 0)]).toEqual([2, 3, 2]);
+});
+
+test("a flood of a client's pings ends the connection", async () => {
+  const world = await gatewayWorld({ limits: { messagesPerS: 0.5, channelsMax: 1 }, expose: [] });
+  const client = new Stranger(world.gateways[0]);
+  client.hello();
+  await world.h.clock.advance(200);
+  const flood = async (count: number) => {
+    for (let n = 0; n < count; n++) client.call({ kind: 'ping' });
+    await world.h.clock.advance(10);
+    return client.closed;
+  };
+  expect([await flood(10), await flood(20)]).toEqual([undefined, 4029]);
 });
 
 test("a client's pongs do not use up a low rate", async () => {
