@@ -122,6 +122,23 @@ describe('an address that the seed has dropped', () => {
     expect([gaps(0), gaps(1)]).toEqual([[undefined], [undefined]]);
   });
 
+  test('is new at once if its end was just reported', 5, (seed) => {
+    const { sim, dns, gaps, cutOff, lookUpNow } = start(seed, { listed: ['m0', 'm1'] });
+    dns.add('m2');
+    lookUpNow();
+    cutOff(6 * MINUTE_MS);
+    sim.crash(2);
+    sim.heal();
+    until(sim, () => gaps(0).length > 0, MINUTE_MS);
+    cutOff(0);
+    for (const change of ['delete', 'add', 'delete'] as const) {
+      dns[change]('m2');
+      lookUpNow();
+    }
+    sim.run(MINUTE_MS);
+    expect(gaps(0)).toEqual([2, undefined]);
+  });
+
   test('is new at once if a server was silent there', 5, (seed) => {
     const { sim, dns, gaps, cutOff, lookUpNow } = start(seed, { listed: ['m0', 'm1'] });
     dns.add('m2');
