@@ -5,15 +5,18 @@
  * | source    | a newcomer is                                           | it is unreached if the join |
  * |-----------|---------------------------------------------------------|-----------------------------|
  * | a backend | a member whose registration shows that it runs          | does not succeed            |
- * | a seed    | a newly listed address at which no member has been seen | gets no response at all     |
+ * | a seed    | a newly listed address at which no member has been seen | is rejected, or unanswered  |
  */
 import { sleep } from '../../base/deadline.js';
+import type { GossipError } from '../../base/errors.js';
 import { unlessFrozen } from '../../base/frozen-timers.js';
 import { BRIEF_MS, type ModuleHost, perMember, settingsOf } from '../../cluster/module-host.js';
 import { type Register, registerOf } from '../backend-register.js';
 
 /** How long the joins may take. Source: guess, above one lost SYN, and below the shortest grace period of 5 s. */
 const JOIN_MS = 2000;
+/** One quick failure is no refusal: two tries may end with the timeouts of an earlier join and an earlier dial. */
+const JOIN_TRIES = 3;
 
 type Host = Pick<ModuleHost, 'closed' | 'cluster' | 'lookUp' | 'seeds'>;
 
@@ -55,11 +58,16 @@ export class Newcomers {
     const unreached = new Set([...registered, ...listed.flatMap((some = []) => some)]);
     if (unreached.size === 0) return [];
     const join = async (address: string) => {
-      const hasFailed = await cluster.join(address).then(
-        () => false,
-        () => true,
-      );
-      if (!hasFailed || !(registered.includes(address) || closed.aborted)) unreached.delete(address);
+      for (let tries = 0; tries < JOIN_TRIES; tries++) {
+        try {
+          await cluster.join(address);
+          break;
+        } catch (error) {
+          const isRejected = (error as GossipError).code === 'ERR_JOIN_REJECTED';
+          if (isRejected || registered.includes(address) || closed.aborted) return;
+        }
+      }
+      unreached.delete(address);
     };
     const work = Promise.all([...unreached].map(join));
     await unlessFrozen(clock, sleep(clock, JOIN_MS, { work, signals: [closed] }), JOIN_MS);

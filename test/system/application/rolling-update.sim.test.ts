@@ -41,19 +41,25 @@ interface Start {
   readonly bytesPerS?: number;
   readonly openAfterMs?: number;
   readonly store?: StoreOptions;
+  readonly clusterName?: string;
   readonly join?: (own: Replica) => readonly Replica[];
 }
 
 class Service {
   readonly app = new Application(RUN_SEED, { workloads: [] });
 
-  start({ bytesPerS = BYTES_PER_S, openAfterMs = 0, store = {}, join }: Start = {}): Replica {
+  start({ bytesPerS = BYTES_PER_S, openAfterMs = 0, store = {}, join, ...rest }: Start = {}): Replica {
     const replica = new Replica(this.app, 'replica');
     this.app.servers.push(replica);
     replica.throttle(bytesPerS);
     replica.spawn(async () => {
       const seeds = join && { join: join(replica).map(({ ip }) => `${ip}:${PORT}`) };
-      replica.cluster = await this.app.createMember(replica, { tags: [TAG], logger: replica.logger, ...seeds });
+      replica.cluster = await this.app.createMember(replica, {
+        tags: [TAG],
+        logger: replica.logger,
+        ...seeds,
+        ...rest,
+      });
       if (openAfterMs > 0) await sleep(openAfterMs);
       replica.store = await createStore(replica.cluster, store);
       await replica.store.whenReady();
@@ -313,6 +319,28 @@ for (const [count, how] of [
     if (how === 'in turn') expect(old[0].complaints).toBe('');
   });
 }
+
+test('an unreachable replica is reported between any two retries', { timeout: 60_000 }, async () => {
+  for (let waitMs = 30_000; waitMs < 45_000; waitMs += 500) {
+    const service = new Service();
+    const { app } = service;
+    await run(app, async () => {
+      const [old] = await service.established(1, 1);
+      app.world.partitions.add(new Set([service.start()]));
+      await app.sleep(waitMs);
+      await service.stop(old);
+      expect(old.complaints, `after ${waitMs} ms`).toMatch(/could not hand over .* is lost/);
+    });
+  }
+});
+
+scenario('the last replica reports a new one that rejects it', async (service, app) => {
+  const [old] = await service.established(1, 1);
+  service.start({ clusterName: 'mistyped' });
+  await app.sleep(3000);
+  await service.stop(old);
+  expect(old.complaints).toMatch(/could not hand over .* is lost/);
+});
 
 scenario('the last replica finds a new one that missed it', async (service, app) => {
   const [old] = await service.established(1, 1);
