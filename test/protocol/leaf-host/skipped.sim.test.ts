@@ -53,7 +53,12 @@ test('ignores a sender that was present since the join', 1, (seed) => {
   expect(learn(sender, skippedId)).toBe(0);
 });
 
-for (const afterMs of [1100, 2500, 4500]) {
+// If the gateway is the one that joins, it gets a second table.
+for (const [afterMs, from, to] of [
+  [1100, 2, 1],
+  [2500, 1, 2],
+  [4500, 2, 1],
+] as const) {
   test(`reports a sender that returns ${afterMs} ms after the join`, 3, (seed) => {
     const { sim, leaves } = world(seed, { members: 3 });
     const [leaf = 0] = leaves;
@@ -71,11 +76,32 @@ for (const afterMs of [1100, 2500, 4500]) {
     sim.run(returnMs - sim.nowMs);
     expect([sim.gatewayOf(leaf), sim.losses.filter(({ at }) => at === leaf)]).toEqual([1, []]);
     sim.heal();
-    sim.join(2, 1);
+    sim.join(from, to);
     sim.run(20_000);
     expect(sim.losses.filter(({ at }) => at === leaf).map(({ member }) => member)).toEqual([2]);
   });
 }
+
+test('a gateway that got no table reports a late head', 3, (seed) => {
+  const { sim, leaves } = world(seed, { members: 3 });
+  const [leaf = 0] = leaves;
+  const [next, sender] = [sim.addMember(), sim.addMember()];
+  sim.gateway(next);
+  sim.join(0, next);
+  sim.join(leaf, next);
+  sim.run(500);
+  sim.closeGateway(1);
+  sim.handOver(0);
+  sim.run(6000);
+  sim.join(sender, 0);
+  sim.run(1000);
+  const { broadcasts, sync } = sim.at(next).core as Core;
+  expect([sim.gatewayOf(leaf), sync.tableMs, sim.losses]).toEqual([next, Number.POSITIVE_INFINITY, []]);
+  const messages = [{ origin: sim.id(sender), messageId: broadcasts.sinceId - 1n, hops: 255 }];
+  sim.inject(next, { type: 'ihave', from: sim.id(sender), messages });
+  sim.run(1000);
+  expect(sim.losses.map(({ at, member }) => [at, member])).toEqual([[leaf, sender]]);
+});
 
 test('ignores senders that came with a late table', 3, (seed) => {
   const { sim, leaves } = world(seed, { members: 3 });

@@ -274,6 +274,32 @@ describe('a successor at the same address', () => {
     expect([gaps(0), gaps(1)]).toEqual([[2], [2]]);
   });
 
+  test('causes a gap if a partition hid its start', 5, (seed) => {
+    const { sim, leaf, gaps } = start(seed);
+    sim.crash(2, 'silent');
+    const next = sim.addMember({ address: 'm2' });
+    sim.partition([
+      [0, 1, leaf],
+      [2, next],
+    ]);
+    sim.run(8000);
+    sim.heal();
+    sim.join(next, 0);
+    sim.run(2 * MINUTE_MS);
+    expect([gaps(0), gaps(1)]).toEqual([[2], [2]]);
+  });
+
+  test('causes no gap after a refutation of a suspicion that we never had', 5, (seed) => {
+    const { sim, core, replace } = start(seed);
+    const { id, incarnation } = core(2).self;
+    core(2).schedule(0, () => core(2).members.applyOpinion({ id, incarnation, state: 'suspect' }, sim.id(1)));
+    until(sim, () => core(0).members.get(id)?.incarnation !== incarnation, 2000);
+    sim.crash(2, 'silent');
+    replace(2);
+    sim.run(2 * MINUTE_MS);
+    expect(sim.losses).toEqual([]);
+  });
+
   for (const [afterMs, expected] of [
     [-3000, [2]],
     [0, [2]],
