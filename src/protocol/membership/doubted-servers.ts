@@ -91,7 +91,9 @@ export class DoubtedServers {
   /** Whether we both had been running for a while when we met. */
   #wasMetLate(row: MemberRow): boolean {
     const { context } = this;
-    return row.sinceMs > Math.max(context.nowMs + context.aheadMs(row.version), context.self.sinceMs) + SKEW_MS;
+    // New metadata raises its version, and a refutation its incarnation.
+    const startMs = Math.min(context.nowMs + context.aheadMs(row.version), incarnationMs(context, row));
+    return row.sinceMs > Math.max(startMs, context.self.sinceMs) + SKEW_MS;
   }
 
   /**

@@ -322,8 +322,8 @@ describe('a successor at the same address', () => {
     [0, 1],
     [6000, 0],
   ] as const) {
-    for (const isNew of [false, true]) {
-      const event = isNew ? 'met us late' : 'returned';
+    for (const event of ['returned', 'met us late', 'met us late with new metadata']) {
+      const isNew = event !== 'returned';
       test(`causes ${expected} gaps ${afterMs} ms after its predecessor ${event}`, 5, (seed) => {
         const { sim, dns, leaf, gaps } = start(seed);
         const server = isNew ? sim.addMember() : 2;
@@ -333,7 +333,10 @@ describe('a successor at the same address', () => {
         sim.join(server, 'app');
         sim.run(30_000);
         sim.heal();
-        for (let ms = 0; ms < MINUTE_MS && sim.state(0, server) !== 'alive'; ms++) sim.run(1);
+        for (let ms = 0; ms < MINUTE_MS && sim.state(0, server) !== 'alive'; ms++) {
+          if (event.endsWith('metadata') && ms % 1000 === 0) sim.setMetadata(server, { ms });
+          sim.run(1);
+        }
         sim.run(afterMs);
         sim.crash(server, 'silent');
         sim.join(sim.addMember({ address }), 0);
