@@ -22,12 +22,14 @@ export class GatewayClock {
   mayHaveSlept = false;
   /** How far the clock may be behind for that reason. */
   #behindMs = 0;
+  /** The leaf's latest ping when its time last came into doubt. */
+  #doubtedSeq = 0;
   #mintedId = 0n;
 
   /** @param slept - called with time that may have passed while the monotonic clock stood still. */
   constructor(
     private readonly core: ClockContext,
-    private readonly pings: Pick<Pings, 'answeredMs' | 'isAwake'>,
+    private readonly pings: Pick<Pings, 'answeredMs' | 'isAwake' | 'seq'>,
     private readonly slept: (ms: number) => void,
   ) {}
 
@@ -48,14 +50,23 @@ export class GatewayClock {
   /** A pause has ended. @param setMs - how far the wall clock has moved ahead of the monotonic clock. */
   woke(setMs: number): void {
     if (setMs <= 0) return;
-    this.mayHaveSlept ||= setMs >= this.core.timing.probeIntervalMs;
+    if (setMs >= this.core.timing.probeIntervalMs) {
+      this.mayHaveSlept = true;
+      this.#doubtedSeq = this.pings.seq;
+    }
     this.#behindMs += setMs;
     this.#skip(setMs);
   }
 
-  /** The gateway has responded. Unless that is from before a pause, the pings ahead of it have set the clock. */
-  answered(): void {
-    if (!this.pings.isAwake) return;
+  /**
+   * The gateway has acked a ping. If that was sent after the doubt began, the pings ahead of the ack have set the clock.
+   * It need not be the latest: a busy page pings after each long task, before it reads the ack.
+   */
+  acked(seq: number): void {
+    if (seq > this.#doubtedSeq) this.#confirm();
+  }
+
+  #confirm(): void {
     this.mayHaveSlept = false;
     this.#behindMs = 0;
   }
@@ -74,7 +85,8 @@ export class GatewayClock {
     this.#behindMs += Math.max(0, -stepMs);
     this.pingedMs = nowMs;
     if (!isListed) this.#mintedId = 0n;
-    this.answered();
+    if (this.pings.isAwake) this.#confirm();
+    else this.#doubtedSeq = this.pings.seq;
   }
 
   /**

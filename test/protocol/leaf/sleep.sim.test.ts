@@ -74,6 +74,27 @@ test('a wall clock that is set forward delays calls by a round trip', async () =
   expect([sent.value, b.notes, tab.reports]).toEqual(['done', ['tomorrow'], []]);
 });
 
+test('long tasks do not hold calls after a clock step', async () => {
+  const { w, b, tab } = await tabWorld();
+  tab.device.wallMs += 100_000;
+  const sent = outcomeOf(tab.cluster.broadcast(note, 'busy'));
+  for (let i = 0; i < 4; i++) {
+    await tab.device.freeze(1500);
+    await w.run(5);
+  }
+  expect([sent.value, b.notes]).toEqual(['done', ['busy']]);
+});
+
+test('an ack from before a sleep releases no call', async () => {
+  const { w, b, tab } = await tabWorld();
+  tab.cluster.shell.input({ type: 'page', hidden: false, look: true, asleep: false });
+  w.h.clock.schedule(100, () => tab.device.silence());
+  await tab.device.sleep(180_000);
+  const sent = outcomeOf(tab.cluster.broadcast(note, 'awake'));
+  await w.run(5000);
+  expect([sent.value, b.notes]).toEqual(['done', ['awake']]);
+});
+
 test.each([
   [100, 'done', ['all', 'one']],
   [300, MISDATED, []],
