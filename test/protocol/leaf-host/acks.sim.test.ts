@@ -29,6 +29,19 @@ describe.each(['the same', 'another'])('back at %s gateway', (where) => {
     expect([tab.notes.length, tab.reports, Math.round(tab.awayMs / 10_000)]).toEqual([2, [], 20]);
   });
 
+  test("reports nothing for a forgotten sender's broadcast to others", async () => {
+    const { w, a, b, tab } = await start();
+    const { cluster } = await w.server();
+    await w.run(10_000);
+    tab.device.silence();
+    void cluster.broadcast(note, 'others', { tag: 'room' });
+    w.h.clock.schedule(500, () => void cluster.leave());
+    for (const one of [a, b]) w.h.clock.schedule(4000, () => one.cluster.forget(cluster.id));
+    await tab.device.sleep(5000);
+    await w.run(15_000);
+    expect([tab.device.connections, tab.reports]).toEqual([2, []]);
+  });
+
   describe.each(Object.entries(KINDS))('a %s', (_, send) => {
     test('of a long sleep is reported by both events', async () => {
       const world = await start();
@@ -38,6 +51,21 @@ describe.each(['the same', 'another'])('back at %s gateway', (where) => {
       await tab.device.sleep(120_000);
       await w.run(15_000);
       expect([tab.notes, tab.reports]).toEqual([[], ['gap', 'missedMs']]);
+    });
+
+    test.each([20_000, 70_000])('of a forgotten sender is reported after %i ms', async (sleepMs) => {
+      const world = await start();
+      const { w, a, b, tab } = world;
+      const sender = await w.server();
+      tab.cluster.shell.input({ type: 'page', hidden: true, look: false, asleep: false });
+      await w.run(10_000);
+      tab.device.silence();
+      w.h.clock.schedule(sleepMs - 15_000, () => send({ ...world, b: sender }, 'missed'));
+      w.h.clock.schedule(sleepMs - 14_000, () => void sender.cluster.leave());
+      for (const { cluster } of [a, b]) w.h.clock.schedule(sleepMs - 1000, () => cluster.forget(sender.cluster.id));
+      await tab.device.sleep(sleepMs);
+      await w.run(15_000);
+      expect([tab.notes, tab.reports.at(-1)]).toEqual([[], 'missedMs']);
     });
 
     test.each([-300_000, 300_000])('of a long sleep is reported, with the clock set by %i ms', async (setMs) => {
