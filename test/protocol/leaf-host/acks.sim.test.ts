@@ -1,5 +1,5 @@
 /** What is sent to a tab arrives once or is reported, whatever its clocks say. A tab that lacks nothing reports nothing. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { Member } from '../../../src/index.js';
 import { ask, note, outcomeOf, TabWorld, tabWorld } from '../../support/tab-world.js';
 
@@ -214,11 +214,14 @@ test('delivers a backlog that a freeze has made old', async () => {
   expect([tab.notes, tab.reports]).toEqual([upTo(240), []]);
 });
 
-test('a later ack counts after the rate limit dropped one', async () => {
-  const { w, a, b, tab } = await tabWorld({}, { limits: { messagesPerS: 2 } });
-  for (const text of upTo(60)) outcomeOf(tab.cluster.broadcast(note, text));
-  await w.run(60_000);
-  expect(a.cluster.stats().leafOverRate).toBeGreaterThan(0);
+test('a later ack counts after one was dropped', async () => {
+  const { w, a, b, tab } = await tabWorld();
+  // A visible tab would lose its connection for the silence.
+  tab.cluster.shell.input({ type: 'page', hidden: true, look: false, asleep: false });
+  await w.run(100);
+  const send = vi.spyOn(tab.cluster.shell.framer, 'send').mockImplementationOnce(() => {});
+  await w.run(6000);
+  expect(send.mock.calls[0]?.[1].type).toBe('ack');
   void a.cluster.send(tab.id, note, 'acked');
   await w.run(120_000);
   // Another gateway cannot check names, so only the ack prevents a report.
