@@ -1,6 +1,7 @@
 /** `requestAny` with workers that respond to probes, but not to requests. */
 import { expect, test } from 'vitest';
-import { defineRequest, RequestError } from '../../../src/index.js';
+import { defineRequest, type Member, type MemberId, RequestError } from '../../../src/index.js';
+import { HungMembers } from '../../../src/modules/group/hung-members.js';
 import { createGroup } from '../../../src/modules/group/index.js';
 import { range } from '../../client/world.js';
 import { failing } from '../../support/cluster-harness.js';
@@ -325,4 +326,18 @@ test('after a common stall, all get their share when their pauses end', async ()
   runs.fill(0);
   for (const _ of range(40)) await h.within(call(), 0);
   expect(runs).toEqual([10, 10, 10, 10]);
+});
+
+test('exceptions count for one pause at most', () => {
+  const id = 'worker' as MemberId;
+  let nowMs = 0;
+  const hung = new HungMembers({ now: () => nowMs }, new Map([[id, {} as Member]]), new Map());
+  for (; nowMs < 60_000; nowMs += 100) hung.threw(id, 1000);
+  const costAt = (atMs: number) => {
+    nowMs = atMs;
+    for (const _ of [1, 2]) hung.timedOut(id, 'work', 1000);
+    return hung.costs()(id);
+  };
+  expect(costAt(60_000)).toBeGreaterThan(1);
+  expect(costAt(62_000)).toBe(1);
 });

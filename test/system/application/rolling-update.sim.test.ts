@@ -352,6 +352,24 @@ scenario('the last replica finds a new one that missed it', async (service, app)
   expect([fresh.notes, old.complaints]).toEqual([1, '']);
 });
 
+scenario('an unreachable replica is no loss beside a reachable one', async (service, app) => {
+  const [old] = await service.established(1, 1);
+  const [fresh, blocked] = [service.start({ join: (own) => [own] }), service.start()];
+  app.world.partitions.add(new Set([blocked]));
+  await service.msUntil(() => fresh.isReady);
+  expect(fresh.notes).toBe(0);
+  await service.stop(old);
+  expect([fresh.notes, old.complaints]).toEqual([1, '']);
+});
+
+scenario('a short leave still reports an unreachable new replica', async (service, app) => {
+  const [old] = await service.established(1, 1);
+  app.world.partitions.add(new Set([service.start()]));
+  await app.sleep(100);
+  await old.run(() => old.cluster.leave({ timeoutMs: 100 }));
+  expect(old.complaints).toMatch(/could not hand over .* is lost/);
+});
+
 scenario('a lone replica ignores its predecessor in stale DNS', async (service, app) => {
   app.dns = () => app.servers;
   const [first] = await service.established(1, 1);
