@@ -15,8 +15,6 @@ import { type Register, registerOf } from '../backend-register.js';
 
 /** How long the joins may take. Source: guess, above one lost SYN, and below the shortest grace period of 5 s. */
 const JOIN_MS = 2000;
-/** One quick failure is no refusal: two tries may end with the timeouts of an earlier join and an earlier dial. */
-const JOIN_TRIES = 3;
 
 type Host = Pick<ModuleHost, 'closed' | 'cluster' | 'lookUp' | 'seeds'>;
 
@@ -58,14 +56,12 @@ export class Newcomers {
     const unreached = new Set([...registered, ...listed.flatMap((some = []) => some)]);
     if (unreached.size === 0) return [];
     const join = async (address: string) => {
-      for (let tries = 0; tries < JOIN_TRIES; tries++) {
-        try {
-          await cluster.join(address);
-          break;
-        } catch (error) {
-          const isRejected = (error as GossipError).code === 'ERR_JOIN_REJECTED';
-          if (isRejected || registered.includes(address) || closed.aborted) return;
-        }
+      try {
+        await cluster.join(address);
+      } catch (error) {
+        const runs = registered.includes(address) || (error as GossipError).code === 'ERR_JOIN_REJECTED';
+        // A quick failure is no refusal: it may be the timeout of an earlier dial, or the pause after one.
+        if (runs || host.seeds?.unreached.includes(address)) return;
       }
       unreached.delete(address);
     };

@@ -4,10 +4,11 @@ import { createGateway } from '../../../src/gateway/gateway.js';
 import { createElection } from '../../../src/modules/election/index.js';
 import type { StoreOptions } from '../../../src/modules/store/store.js';
 import { createStore, type Store } from '../../../src/modules/store/store.js';
+import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
 import { RUN_SEED } from '../../support/effort.js';
 import { Application, PORT, Server, sleep, TAG } from './application.js';
 import { crash, leave, pause } from './conditions.js';
-import { listen } from './platform/websocket.js';
+import { listen, webSocketOf } from './platform/websocket.js';
 import { run } from './simulate.js';
 
 const NOTES = 250;
@@ -48,6 +49,23 @@ interface Start {
 class Service {
   readonly app = new Application(RUN_SEED, { workloads: [] });
 
+  constructor(private readonly usesWebSocket = false) {}
+
+  #overWebSocket(replica: Replica) {
+    let url = '';
+    const Socket = webSocketOf(replica, () => this.app.servers.find(({ ip }) => url.includes(`/${ip}:`)));
+    class WebSocket extends Socket {
+      constructor(to: string) {
+        url = to;
+        super();
+      }
+    }
+    const resolver = { lookupIp: async () => this.app.dns().map(({ ip }) => ip), lookupSrv: async () => [] };
+    const transport = webSocketTransport({ advertise: `ws://${replica.ip}:${PORT}/`, WebSocket }, resolver);
+    listen(replica, transport);
+    return { transport, join: `ws://app.test:${PORT}/` };
+  }
+
   start({ bytesPerS = BYTES_PER_S, openAfterMs = 0, store = {}, join, ...rest }: Start = {}): Replica {
     const replica = new Replica(this.app, 'replica');
     this.app.servers.push(replica);
@@ -57,6 +75,7 @@ class Service {
       replica.cluster = await this.app.createMember(replica, {
         tags: [TAG],
         logger: replica.logger,
+        ...(this.usesWebSocket && this.#overWebSocket(replica)),
         ...seeds,
         ...rest,
       });
@@ -320,19 +339,23 @@ for (const [count, how] of [
   });
 }
 
-test('an unreachable replica is reported between any two retries', { timeout: 60_000 }, async () => {
-  for (let waitMs = 30_000; waitMs < 45_000; waitMs += 500) {
-    const service = new Service();
-    const { app } = service;
-    await run(app, async () => {
-      const [old] = await service.established(1, 1);
-      app.world.partitions.add(new Set([service.start()]));
-      await app.sleep(waitMs);
-      await service.stop(old);
-      expect(old.complaints, `after ${waitMs} ms`).toMatch(/could not hand over .* is lost/);
-    });
-  }
-});
+test.each(['TCP', 'WebSocket'])(
+  'a replica that %s cannot reach is always reported',
+  { timeout: 60_000 },
+  async (via) => {
+    for (let waitMs = 30_000; waitMs < 45_000; waitMs += 500) {
+      const service = new Service(via === 'WebSocket');
+      const { app } = service;
+      await run(app, async () => {
+        const [old] = await service.established(1, 1);
+        app.world.partitions.add(new Set([service.start()]));
+        await app.sleep(waitMs);
+        await service.stop(old);
+        expect(old.complaints, `after ${waitMs} ms`).toMatch(/could not hand over .* is lost/);
+      });
+    }
+  },
+);
 
 scenario('the last replica reports a new one that rejects it', async (service, app) => {
   const [old] = await service.established(1, 1);
