@@ -22,7 +22,7 @@ export class GatewayClock {
   mayHaveSlept = false;
   /** How far the clock may be behind for that reason. */
   #behindMs = 0;
-  /** The leaf's latest ping when its time last came into doubt. */
+  /** The leaf's latest ping before its wall clock last jumped forward. */
   #doubtedSeq = 0;
   #mintedId = 0n;
 
@@ -59,7 +59,7 @@ export class GatewayClock {
   }
 
   /**
-   * The gateway has acked a ping. If that was sent after the doubt began, the pings ahead of the ack have set the clock.
+   * The gateway has acked a ping. If that was sent after the latest jump, the pings ahead of the ack have set the clock.
    * It need not be the latest: a busy page pings after each long task, before it reads the ack.
    */
   acked(seq: number): void {
@@ -86,7 +86,6 @@ export class GatewayClock {
     this.pingedMs = nowMs;
     if (!isListed) this.#mintedId = 0n;
     if (this.pings.isAwake) this.#confirm();
-    else this.#doubtedSeq = this.pings.seq;
   }
 
   /**

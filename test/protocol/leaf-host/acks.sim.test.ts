@@ -185,8 +185,13 @@ test('reports the loss from a sender that is now hidden', async () => {
   await tab.device.sleep(100_000);
   // The leaf's estimate says that nothing can be missing.
   tab.device.wallMs -= 100_000;
+  const input = vi.spyOn(tab.cluster.shell, 'input');
   await w.run(15_000);
   expect([tab.notes, tab.reports]).toEqual([[], ['gap', 'missedMs']]);
+  const named = input.mock.calls.flatMap(([one]) =>
+    one.type === 'packet' && one.packet.type === 'welcome' ? [one.packet.extensions?.omitted?.latest] : [],
+  );
+  expect(named).toEqual([[]]);
 });
 
 test('a ping that overtakes held messages does not confirm them', async () => {

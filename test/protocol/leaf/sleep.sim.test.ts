@@ -1,6 +1,8 @@
 /** What a tab sends around a sleep arrives once, or its call rejects. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import { createLocks } from '../../../src/modules/lock/index.js';
 import { code } from '../../support/cluster-harness.js';
+import type { Device } from '../../support/device.js';
 import { ask, note, outcomeOf, TabWorld, tabWorld } from '../../support/tab-world.js';
 
 const MISDATED = code('ERR_UNREACHABLE', /this leaf's clock/);
@@ -85,6 +87,22 @@ test('long tasks do not hold calls after a clock step', async () => {
   expect([sent.value, b.notes]).toEqual(['done', ['busy']]);
 });
 
+test('a clock step does not hold the calls of locks', async () => {
+  const { w, a, b, tab } = await tabWorld();
+  const options = ({ device }: { device: Device }) => ({ voters: [a.cluster.id], clock: device.clock });
+  await createLocks(a.cluster, options(a));
+  const locks = await createLocks(tab.cluster, options(tab));
+  await w.run(10_000);
+  const lock = await w.h.within(locks.acquire('a'), 20_000);
+  tab.device.wallMs += 100_000;
+  outcomeOf(tab.cluster.broadcast(note, 'held'));
+  const send = vi.spyOn(tab.cluster.shell.framer, 'send');
+  outcomeOf(lock.extend());
+  await w.run(50);
+  expect([send.mock.calls.some(([, { type }]) => type === 'request'), b.notes]).toEqual([true, []]);
+  await w.run(1000);
+});
+
 test('an ack from before a sleep releases no call', async () => {
   const { w, b, tab } = await tabWorld();
   tab.cluster.shell.input({ type: 'page', hidden: false, look: true, asleep: false });
@@ -151,6 +169,16 @@ test.each([
   await w.run(1000);
   expect(outcomes.map(({ value }) => value)).toEqual(['done', 'done']);
   expect([b.notes.sort(), b.cluster.member(tab.id)?.state]).toEqual([['all', 'one'], 'leaving']);
+});
+
+test('leave() does not wait for a request that has ended', async () => {
+  const { w, b, tab } = await tabWorld();
+  tab.device.silence();
+  outcomeOf(tab.cluster.request(b.cluster.id, ask, '', { timeoutMs: 500 }));
+  await tab.device.freeze(30_000);
+  await w.h.within(tab.cluster.leave(), 3000);
+  await w.run(1000);
+  expect(b.cluster.member(tab.id)?.state).toBe('leaving');
 });
 
 test('leave() delivers what a listener sends after a sleep', async () => {
