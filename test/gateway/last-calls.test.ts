@@ -96,3 +96,28 @@ test('a last call above the largest payload rejects', async () => {
   await leave(100);
   expect(seen).toEqual({ arrived: upTo(3), resolved: upTo(3), errors: new Set(['ERR_TOO_LARGE']) });
 });
+
+test('calls made during the wait do not prolong it', async () => {
+  const { h, leaf, seen, send, leave } = await start({ messagesPerS: 5 });
+  send(20);
+  const keepSending = () => {
+    if (leaf.status === 'closed') return;
+    send(1);
+    h.clock.schedule(100, keepSending);
+  };
+  keepSending();
+  await leave(6000, { timeoutMs: Number.POSITIVE_INFINITY });
+  expect(seen.resolved.slice(0, 20)).toEqual(upTo(20));
+  expect(seen.arrived).toEqual(expect.arrayContaining(seen.resolved));
+});
+
+test('the wait ends when the gateway stays away', async () => {
+  const { h, link, seen, send, leave } = await start({ messagesPerS: 0.5 });
+  send(8);
+  h.clock.schedule(100, () => {
+    link.to = undefined;
+    link.socket?.terminate();
+  });
+  await leave(12_000, { timeoutMs: Number.POSITIVE_INFINITY });
+  expect(seen).toEqual({ arrived: [0], resolved: [], errors: new Set(['ERR_CLOSED']) });
+});
