@@ -121,3 +121,21 @@ test('the wait ends when the gateway stays away', async () => {
   await leave(12_000, { timeoutMs: Number.POSITIVE_INFINITY });
   expect(seen).toEqual({ arrived: [0], resolved: [], errors: new Set(['ERR_CLOSED']) });
 });
+
+test('one earlier call takes only its own share of the burst', async () => {
+  const { h, seen, send, leave } = await start({});
+  send(1);
+  await h.clock.advance(100);
+  send(300);
+  await leave(100, { timeoutMs: 0 });
+  expect(seen).toEqual({ arrived: upTo(301), resolved: upTo(301), errors: new Set() });
+});
+
+test('bytes that were just used are not counted again', async () => {
+  const { h, seen, send, leave } = await start({ bytesPerS: 50_000, payloadBytesMax: 20_000 });
+  send(3, 15_000);
+  await h.clock.advance(100);
+  send(6, 15_000);
+  await leave(100, { timeoutMs: 0 });
+  expect(seen).toEqual({ arrived: upTo(6), resolved: upTo(6), errors: new Set(['ERR_CLOSED']) });
+});
