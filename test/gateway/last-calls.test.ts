@@ -139,3 +139,11 @@ test('bytes that were just used are not counted again', async () => {
   await leave(100, { timeoutMs: 0 });
   expect(seen).toEqual({ arrived: upTo(6), resolved: upTo(6), errors: new Set(['ERR_CLOSED']) });
 });
+
+test('leave() sends a whole burst before it waits', async () => {
+  const { h, leaf, seen, send } = await start({ messagesPerS: 5 });
+  send(30);
+  void leaf.leave();
+  await h.clock.advance(100);
+  expect(seen.arrived).toEqual(upTo(10));
+});
