@@ -322,10 +322,10 @@ describe('a successor at the same address', () => {
     [0, 1],
     [6000, 0],
   ] as const) {
-    for (const event of ['returned', 'met us late', 'met us late with new metadata']) {
+    for (const event of ['returned', 'met us late', 'met us late with new metadata', 'met us late after refuting']) {
       const isNew = event !== 'returned';
       test(`causes ${expected} gaps ${afterMs} ms after its predecessor ${event}`, 5, (seed) => {
-        const { sim, dns, leaf, gaps } = start(seed);
+        const { sim, dns, leaf, gaps, core } = start(seed);
         const server = isNew ? sim.addMember() : 2;
         const address = sim.address(server);
         dns.add(address);
@@ -335,6 +335,8 @@ describe('a successor at the same address', () => {
         sim.heal();
         for (let ms = 0; ms < MINUTE_MS && sim.state(0, server) !== 'alive'; ms++) {
           if (event.endsWith('metadata') && ms % 1000 === 0) sim.setMetadata(server, { ms });
+          if (event.endsWith('refuting') && ms % 1000 === 0)
+            core(server).schedule(0, () => core(server).members.renewSelf('alive'));
           sim.run(1);
         }
         sim.run(afterMs);

@@ -358,7 +358,11 @@ test.each(['TCP', 'WebSocket'])(
 );
 
 scenario('the last replica reports a new one that rejects it', async (service, app) => {
-  const [old] = await service.established(1, 1);
+  // The seeds of a cluster's first member ignore rejections, and count the address as unreached anyway.
+  const [first] = await service.established(1, 1);
+  const old = service.start();
+  await service.msUntil(() => old.isReady);
+  await service.stop(first);
   service.start({ clusterName: 'mistyped' });
   await app.sleep(3000);
   await service.stop(old);
