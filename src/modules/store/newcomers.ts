@@ -72,9 +72,11 @@ export class Newcomers {
 
   async #newlyListed(host: Host, seed: string): Promise<string[]> {
     const { cluster, seeds } = host;
+    // A load balancer's addresses change too, and fail while it has no replica.
+    if (!seeds?.listsMembers(seed)) return [];
     const [earlier, listed] = await Promise.all([this.#earlier.get(seed), lookUp(host, seed)]);
     const seen = new Set(cluster.members().flatMap(({ address }) => address.split(' ')));
-    const isKnown = (address: string) => seeds?.responder(seed, address) !== undefined || seen.has(address);
+    const isKnown = (address: string) => seeds.responder(seed, address) !== undefined || seen.has(address);
     // An address of another family may be the second one of a member that has left.
     const isComparable = (address: string) => familyOf(address) === familyOf(cluster.address);
     return listed.filter((address) => !earlier?.includes(address) && isComparable(address) && !isKnown(address));

@@ -8,6 +8,7 @@ import { webSocketTransport } from '../../../src/transport/websocket/websocket.j
 import { RUN_SEED } from '../../support/effort.js';
 import { Application, PORT, Server, sleep, TAG } from './application.js';
 import { crash, leave, pause } from './conditions.js';
+import { Host } from './platform/host.js';
 import { listen, webSocketOf } from './platform/websocket.js';
 import { run } from './simulate.js';
 
@@ -421,6 +422,34 @@ scenario('replicas that all stop ignore ended ones in stale DNS', async (service
   await app.sleep(20_000);
   await service.stop(...old);
   expect(old.map(({ complaints }) => complaints)).toEqual(['', '']);
+});
+
+scenario("a lone replica ignores its load balancer's new address", async (service, app) => {
+  const [first, second] = [new Host(app.world, 'balancer'), new Host(app.world, 'balancer')];
+  app.world.balancers.set(first.ip, () => app.servers[0] as Replica);
+  app.dns = () => [first];
+  const [only] = await service.established(1, 1);
+  // Without a ready replica, it closes each connection.
+  second.listeners.set(PORT, (socket) => socket.close());
+  app.dns = () => [second];
+  expect(await service.stop(only)).toBeLessThan(100);
+  expect(only.complaints).toBe('');
+});
+
+scenario('the last replica reports a new one after DNS dropped it', async (service, app) => {
+  const ready = new Set<Host>();
+  app.dns = () => [...ready];
+  const old = service.start();
+  await service.msUntil(() => old.store);
+  ready.add(old);
+  await old.run(() => old.store.set('own', 1));
+  await app.sleep(7000);
+  const fresh = service.start();
+  app.world.partitions.add(new Set([fresh]));
+  app.dns = () => [fresh];
+  await app.sleep(10_000);
+  await service.stop(old);
+  expect(old.complaints).toMatch(/could not hand over .* is lost/);
 });
 
 scenario('a member that the store excludes neither waits nor logs', async (service, app) => {
