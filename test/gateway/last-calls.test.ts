@@ -52,6 +52,7 @@ test.each([
   [{ messagesPerS: 0.5 }, 0, 1, 1],
   [{ messagesPerS: 0.5 }, 5000, 1, 3],
   [{ messagesPerS: 5 }, 0, 1, 10],
+  [{ messagesPerS: 5 }, 1500, 1, 17],
   [{ bytesPerS: 20_000 }, 0, 15_000, 2],
 ])('rejects what %j does not allow within %i ms', async (limits, timeoutMs, bytes, count) => {
   const { seen, send, leave } = await start(limits);
@@ -144,6 +145,7 @@ test('leave() sends a whole burst before it waits', async () => {
   const { h, leaf, seen, send } = await start({ messagesPerS: 5 });
   send(30);
   void leaf.leave();
+  expect(leaf.stats().broadcastsSent).toBe(10);
   await h.clock.advance(100);
   expect(seen.arrived).toEqual(upTo(10));
 });
