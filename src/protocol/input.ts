@@ -78,7 +78,7 @@ export type Input =
   | { type: 'cancel'; ref: number }
   /** The handlers of messages and requests from streams were called. */
   | { type: 'consumed'; credits: readonly Credit[] }
-  /** Settles when the streams have delivered what they hold now, or cannot. At a leaf: when no call is open. */
+  /** Settles when the streams have delivered what they hold now, or cannot. At a leaf: when the calls so far have ended. */
   | { type: 'drain'; ref: number }
   /** Settles when a neighbor has this member's broadcasts, or none can get them. No `ref`: there are none. */
   | { type: 'hand-off'; ref?: number }
