@@ -42,6 +42,36 @@ describe.each(['the same', 'another'])('back at %s gateway', (where) => {
     expect([tab.device.connections, tab.reports]).toEqual([2, []]);
   });
 
+  test.each([
+    ['in', 100_000, ['gap', 'missedMs']],
+    ['late in', 30_000, ['gap', 'missedMs']],
+    ['before', 140_000, []],
+  ])("a hidden sender's broadcast %s a long sleep", async (_, ageMs, reports) => {
+    const policy = { see: (_: unknown, { metadata }: Member) => !metadata.isHidden };
+    const { w, b, tab } = await start({}, { policy });
+    const visitor = await w.tab(b);
+    w.h.clock.schedule(150_000 - ageMs, () => void visitor.cluster.broadcast(note, 'bye'));
+    w.h.clock.schedule(140_000, () => visitor.cluster.setMetadata({ isHidden: true }));
+    await w.run(30_000);
+    tab.device.silence();
+    await tab.device.sleep(120_000);
+    await w.run(15_000);
+    expect(tab.reports).toEqual(reports);
+  });
+
+  test("reports a forgotten sender's broadcast from before the replay", async () => {
+    const { w, a, b, tab } = await start({}, { resumeMs: 10_000 });
+    const { cluster } = await w.server();
+    await w.run(10_000);
+    tab.device.silence();
+    void cluster.broadcast(note, 'missed');
+    w.h.clock.schedule(500, () => void cluster.leave());
+    for (const one of [a, b]) w.h.clock.schedule(20_000, () => one.cluster.forget(cluster.id));
+    await tab.device.sleep(30_000);
+    await w.run(15_000);
+    expect([tab.notes, tab.reports]).toEqual([[], ['gap', 'missedMs']]);
+  });
+
   describe.each(Object.entries(KINDS))('a %s', (_, send) => {
     test('of a long sleep is reported by both events', async () => {
       const world = await start();

@@ -41,11 +41,11 @@ test('too many senders make the list incomplete', () => {
 test('too many tags make the list incomplete', () => {
   const { evict, list } = setUp();
   for (let atMs = 1; atMs <= 4100; atMs++) evict({ tag: `${atMs}`, atMs });
-  expect(list()).toEqual({ latest: [], unknownMs: 4 });
+  expect(list()).toEqual({ latest: [], unknownMs: 4, skippedMs: -Infinity });
 });
 
 test('a broadcast of a removed sender makes the list incomplete', () => {
   const { evict, list } = setUp();
   evict({ origin: 'gone', atMs: 7 });
-  expect(list()).toEqual({ latest: [], unknownMs: 7 });
+  expect(list()).toEqual({ latest: [], unknownMs: 7, skippedMs: -Infinity });
 });
