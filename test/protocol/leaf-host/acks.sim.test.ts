@@ -59,6 +59,20 @@ describe.each(['the same', 'another'])('back at %s gateway', (where) => {
     expect(tab.reports).toEqual(reports);
   });
 
+  test.each([20_000, 70_000])("reports a hidden sender's message after %i ms", async (sleepMs) => {
+    const policy = { see: (_: unknown, { metadata }: Member) => !metadata.isHidden };
+    const { w, b, tab } = await start({}, { policy });
+    const visitor = await w.tab(b);
+    tab.cluster.shell.input({ type: 'page', hidden: true, look: false, asleep: false });
+    await w.run(100);
+    tab.device.silence();
+    w.h.clock.schedule(sleepMs - 15_000, () => void visitor.cluster.send(tab.id, note, 'missed'));
+    w.h.clock.schedule(sleepMs - 10_000, () => visitor.cluster.setMetadata({ isHidden: true }));
+    await tab.device.sleep(sleepMs);
+    await w.run(15_000);
+    expect([tab.notes, tab.reports.at(-1)]).toEqual([[], 'missedMs']);
+  });
+
   test("reports a forgotten sender's broadcast from before the replay", async () => {
     const { w, a, b, tab } = await start({}, { resumeMs: 10_000 });
     const { cluster } = await w.server();
