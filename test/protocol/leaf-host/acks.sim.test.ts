@@ -170,6 +170,23 @@ describe.each(['the same', 'another'])('back at %s gateway', (where) => {
   });
 });
 
+test.each([
+  [true, [], ['gap', 'missedMs']],
+  [false, ['late'], []],
+])('the next gateway has forgotten a departed sender: %s', async (isForgotten, notes, reports) => {
+  const { w, b, tab } = await tabWorld();
+  const { cluster } = await w.server();
+  tab.cluster.shell.input({ type: 'page', hidden: true, look: false, asleep: false });
+  await w.run(10_000);
+  tab.to = b;
+  tab.device.silence();
+  w.h.clock.schedule(55_000, () => void cluster.send(tab.id, note, 'late').then(() => cluster.leave()));
+  if (isForgotten) w.h.clock.schedule(69_000, () => b.cluster.forget(cluster.id));
+  await tab.device.sleep(70_000);
+  await w.run(15_000);
+  expect([tab.notes, tab.reports]).toEqual([notes, reports]);
+});
+
 test('replays a short sleep that a wall clock has hidden', async () => {
   const world = await tabWorld();
   const { w, tab } = world;
