@@ -269,6 +269,21 @@ test('a ping that overtakes held messages does not confirm them', async () => {
   expect(tab.notes).toEqual(['held']);
 });
 
+test('a ping that overtakes the member list confirms no report', async () => {
+  const policy = { see: (_: unknown, { metadata }: Member) => !metadata.isHidden };
+  const { w, a, b, tab } = await tabWorld({}, { policy, batchMs: 4000 });
+  await w.tab(a);
+  // This starts a batch for the other tab, so the next member list waits for 4 s.
+  tab.device.reset();
+  void b.cluster.send(tab.id, note, 'missed');
+  b.cluster.setMetadata({ isHidden: true });
+  await w.run(2000);
+  expect([tab.cluster.stats().attached, tab.reports]).toEqual([2, []]);
+  tab.device.reset();
+  await w.run(10_000);
+  expect([tab.notes, tab.reports]).toEqual([[], ['gap', 'missedMs']]);
+});
+
 test('delivers a backlog that a freeze has made old', async () => {
   const { w, a, tab } = await tabWorld();
   tab.device.bytesPerS = 8000;
