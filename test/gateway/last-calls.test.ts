@@ -1,15 +1,15 @@
 /** A leaf that leaves resolves only the calls that its gateway's limits let pass. */
 import { expect, test } from 'vitest';
 import type { ConnectionLimits } from '../../src/gateway/gateway.js';
-import { defineMessage, type GossipError } from '../../src/index.js';
+import { type ClusterOptions, defineMessage, type GossipError } from '../../src/index.js';
 import { gatewayWorld } from './world.js';
 
 const note = defineMessage<[number, Uint8Array]>(129);
 const upTo = (length: number) => Array.from({ length }, (_, n) => n);
 
-async function start(limits: Partial<ConnectionLimits>) {
+async function start(limits: Partial<ConnectionLimits>, own: Partial<ClusterOptions> = {}) {
   const { h, a, leaf: create } = await gatewayWorld({ limits });
-  const { leaf, link, join } = await create();
+  const { leaf, link, join } = await create('', own);
   await join();
   const seen = { arrived: [] as number[], resolved: [] as number[], errors: new Set<string>() };
   a.on(note, ({ data }) => void seen.arrived.push(data[0]));
@@ -148,4 +148,13 @@ test('leave() sends a whole burst before it waits', async () => {
   expect(leaf.stats().broadcastsSent).toBe(10);
   await h.clock.advance(100);
   expect(seen.arrived).toEqual(upTo(10));
+});
+
+test('the wait goes on while the last calls are under way', async () => {
+  const { h, link, seen, send, leave } = await start({ messagesPerS: 5 }, { requestTimeoutMs: 1500 });
+  send(12);
+  h.clock.schedule(900, () => link.socket?.peer?.hold());
+  h.clock.schedule(1700, () => link.socket?.peer?.release());
+  await leave(5000);
+  expect(seen).toEqual({ arrived: upTo(12), resolved: upTo(12), errors: new Set() });
 });
