@@ -2,6 +2,8 @@
 import { expect, test } from 'vitest';
 import { type ConnectionLimits, createGateway } from '../../../src/gateway/gateway.js';
 import type { ClusterOptions } from '../../../src/index.js';
+import { Oversize } from '../../../src/modules/store/oversize.js';
+import type { ShellContext } from '../../../src/modules/store/shell-context.js';
 import { createStore } from '../../../src/modules/store/store.js';
 import { gatewayWorld } from '../../gateway/world.js';
 import { alone, recorder } from '../../support/cluster-harness.js';
@@ -26,7 +28,9 @@ async function start(first: Partial<ConnectionLimits>, own: ClusterOptions['limi
     link.socket?.terminate();
     await h.until(() => reasons().length === 0, 60_000);
   };
-  return { h, saved, store, leaf, link, logger, reasons, follow };
+  /** A report that only the test feeds. */
+  const oversize = new Oversize({ cluster: leaf, host: { log() {} } as unknown as ShellContext['host'] });
+  return { h, saved, store, leaf, link, logger, reasons, follow, admission, oversize };
 }
 
 test.each([
@@ -88,6 +92,31 @@ test('writes that only a pull would carry are reported', async () => {
   link.to = to;
   await h.until(() => reasons().join().includes('limits.bytesPerS'), 60_000);
   expect(leaf.status).toBe('connected');
+});
+
+test('the advice covers a message above the usual size', async () => {
+  const { oversize } = await start({ payloadBytesMax: 10_000 });
+  oversize.check(['x'.repeat(400_000)]);
+  expect(oversize.problem).toContain('limits.payloadBytesMax to at least 400006');
+});
+
+test('a comparison from before the failure ends no report', async () => {
+  const { oversize } = await start({ payloadBytesMax: 10_000 });
+  const compared = oversize.comparing();
+  oversize.check(['x'.repeat(50_000)]);
+  compared(true);
+  expect(oversize.problem).toBeDefined();
+});
+
+test('a raised limit ends the report of a busy store', async () => {
+  const { h, leaf, admission, oversize } = await start({ payloadBytesMax: 10_000 });
+  oversize.check(['x'.repeat(50_000)]);
+  oversize.comparing()(false);
+  expect(oversize.problem).toBeDefined();
+  admission.limits = {};
+  await h.within(leaf.reconnect(), 5000);
+  oversize.comparing()(false);
+  expect(oversize.problem).toBeUndefined();
 });
 
 test.each([
