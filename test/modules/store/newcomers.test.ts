@@ -26,6 +26,7 @@ test.each([
     lookUp: async () => [...listed],
     seeds: {
       named: ['shop:7946'],
+      listsMembers: () => true,
       responder: (_: string, at: string) => (at === RESPONDED ? other.id : undefined),
     } as never,
   };
