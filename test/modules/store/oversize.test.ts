@@ -13,7 +13,12 @@ const warnings = ({ lines }: ReturnType<typeof recorder>) => lines.filter((line)
 
 async function start(first: Partial<ConnectionLimits>, own: ClusterOptions['limits'] = {}) {
   const admission = { limits: first };
-  const { h, a, b, leaf: startLeaf } = await gatewayWorld({ expose, authorize: () => admission });
+  const {
+    h,
+    a,
+    b,
+    leaf: startLeaf,
+  } = await gatewayWorld({ expose: [...expose, { leaves: true }], authorize: () => admission });
   const [saved] = [await createStore(a), await createStore(b)];
   const logger = recorder();
   const { leaf, link, join } = await startLeaf('', { logger, limits: own });
@@ -30,7 +35,7 @@ async function start(first: Partial<ConnectionLimits>, own: ClusterOptions['limi
   };
   /** A report that only the test feeds. */
   const oversize = new Oversize({ cluster: leaf, host: { log() {} } as unknown as ShellContext['host'] });
-  return { h, saved, store, leaf, link, logger, reasons, follow, admission, oversize };
+  return { h, saved, store, leaf, link, logger, reasons, follow, admission, oversize, startLeaf };
 }
 
 test.each([
@@ -75,6 +80,32 @@ test('a leaf that cannot ask for missed changes reports that', async () => {
   await h.until(() => reasons().join().includes('limits.bytesPerS'), 60_000);
   await follow();
   await h.until(() => keys.every((key) => store.get(key) === 2), 30_000);
+});
+
+test('an equally stale leaf does not end the report', async () => {
+  const { h, saved, store, link, reasons, startLeaf } = await start({ bytesPerS: 5000 });
+  const other = await startLeaf();
+  await other.join();
+  const stores = [store, await createStore(other.leaf)];
+  const keys = Array.from({ length: 400 }, (_, n) => String(n).padStart(60, '0'));
+  for (const key of keys) void saved.set(key, 1);
+  await h.until(() => stores.every((one) => one.keys().length === keys.length), 10_000);
+  const { to } = link;
+  for (const one of [link, other.link]) {
+    one.to = undefined;
+    one.socket?.terminate();
+  }
+  for (const key of keys) void saved.set(key, 2);
+  await h.clock.advance(100_000);
+  link.to = to;
+  await h.until(() => reasons().join().includes('limits.bytesPerS'), 60_000);
+  // A member that appears is compared soon.
+  other.link.to = to;
+  await h.within(other.leaf.reconnect(), 5000);
+  for (let passed = 0; passed < 5000; passed += 10) {
+    await h.clock.advance(10);
+    expect(reasons().join()).toContain('limits.bytesPerS');
+  }
 });
 
 test('writes that only a pull would carry are reported', async () => {
