@@ -1,6 +1,6 @@
 /** A leaf that leaves resolves only the calls that its gateway's limits let pass. */
 import { expect, test } from 'vitest';
-import type { ConnectionLimits } from '../../src/gateway/gateway.js';
+import type { ConnectionLimits, Gateway } from '../../src/gateway/gateway.js';
 import { type ClusterOptions, defineMessage, type GossipError } from '../../src/index.js';
 import { gatewayWorld } from './world.js';
 
@@ -155,6 +155,28 @@ test('the wait goes on while the last calls are under way', async () => {
   send(12);
   h.clock.schedule(900, () => link.socket?.peer?.hold());
   h.clock.schedule(1700, () => link.socket?.peer?.release());
+  await leave(5000);
+  expect(seen).toEqual({ arrived: upTo(12), resolved: upTo(12), errors: new Set() });
+});
+
+test('the wait goes on while the member list is late', async () => {
+  const { h, link, seen, send, leave } = await start({ messagesPerS: 5 }, { requestTimeoutMs: 1000 });
+  let frames = 0;
+  const gateway = link.to as Gateway;
+  const accept: Gateway['accept'] = (socket, info) => {
+    const write = socket.send.bind(socket);
+    // Only the handshake and the welcome pass.
+    socket.send = (data) => {
+      write(data);
+      if (++frames === 2) link.socket?.hold();
+    };
+    gateway.accept(socket, info);
+  };
+  link.to = { accept } as Gateway;
+  link.socket?.terminate();
+  await h.until(() => frames > 2, 5000);
+  send(12);
+  h.clock.schedule(1200, () => link.socket?.release());
   await leave(5000);
   expect(seen).toEqual({ arrived: upTo(12), resolved: upTo(12), errors: new Set() });
 });
