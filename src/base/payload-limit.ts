@@ -18,7 +18,7 @@ export const OWN_DECOMPRESSED = "this leaf's limits.decompressedBytesMax";
 
 /** The largest payload of a packet. If frames set the limit, its tag, name or other strings take some of it. */
 export function payloadRoom(bytesMax: number, option: string | undefined, ...fields: unknown[]): number {
-  if (option !== 'frameBytesMax' && option !== OWN_FRAMES) return bytesMax;
+  if (!option?.endsWith('frameBytesMax')) return bytesMax;
   return fields.reduce<number>((room, one) => room - (typeof one === 'string' ? utf8Bytes(one) : 0), bytesMax);
 }
 
@@ -42,7 +42,7 @@ export function raiseText(option: string | undefined, payloadBytes: number): str
 
 /** Only the gateway's own options have a hint. */
 function describe(option = 'payloadBytesMax or limits.bytesPerS'): [name: string, hint: string] {
-  if (option === OWN_FRAMES || option === OWN_DECOMPRESSED) return [option, ''];
+  if (option.startsWith("this leaf's")) return [option, ''];
   if (option === 'frameBytesMax') return ["the server's limits.frameBytesMax", ''];
   return [`the gateway's limits.${option}`, '; startServer calls that option connectionLimits'];
 }
