@@ -109,7 +109,9 @@ test('five edits on each side leave no extra member', async () => {
     const updates = [ada, ben].map((page) => page.waitForEvent('console', (line) => /hot updated/.test(line.text())));
     await app.edit(`page/${file}.ts`, /$/, `document.body.dataset.edit${i} = 'ran';\n`);
     await Promise.all(updates);
-    expect(await ada.getAttribute('body', `data-edit${i}`)).toBe('ran');
+    // One save can cause two updates, so those lines may belong to the previous edit.
+    for (const page of [ada, ben])
+      await expect.poll(() => page.getAttribute('body', `data-edit${i}`), SOON).toBe('ran');
     await sees(ben, '#status', ['ben, connected']);
     await say(ada, ben, 'ada', `page edit ${i}`);
     for (const page of [ada, ben]) await seesTabs(page, 'ada', 'ben');
