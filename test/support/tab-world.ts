@@ -66,7 +66,7 @@ export class TabWorld {
   }
 
   /** Starts a leaf, and lets it settle. `to` is the server of its next connection. */
-  async tab(to: { gateway: gateway.Gateway }, version: Version = TODAY) {
+  async tab<To extends { gateway: gateway.Gateway }>(to: To, version: Version = TODAY) {
     const device = new Device(this.h.clock);
     const WebSocket = device.webSocket((socket) => tab.to.gateway.accept(socket, { url: URL, headers: new Headers() }));
     const transport = version['./transport/websocket'].webSocketTransport({ gateways: [URL], WebSocket });

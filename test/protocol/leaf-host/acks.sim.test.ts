@@ -1,6 +1,7 @@
 /** What is sent to a tab arrives once or is reported, whatever its clocks say. A tab that lacks nothing reports nothing. */
 import { describe, expect, test, vi } from 'vitest';
 import type { Member } from '../../../src/index.js';
+import { createGroup } from '../../../src/modules/group/index.js';
 import { ask, note, outcomeOf, TabWorld, tabWorld } from '../../support/tab-world.js';
 
 type World = Awaited<ReturnType<typeof tabWorld>>;
@@ -27,6 +28,48 @@ describe.each(['the same', 'another'])('back at %s gateway', (where) => {
     await tab.device.sleep(200_000);
     await w.run(10_000);
     expect([tab.notes.length, tab.reports, Math.round(tab.awayMs / 10_000)]).toEqual([2, [], 20]);
+  });
+
+  test('reports a long sleep in which a group skipped it', async () => {
+    const { w, b, tab } = await start();
+    const room = createGroup(b.cluster, { where: { room: 'red' } });
+    tab.cluster.setMetadata({ room: 'red' });
+    await w.run(6000);
+    tab.device.silence();
+    w.h.clock.schedule(30_000, () => void room.broadcast(note, 'skipped'));
+    await tab.device.sleep(120_000);
+    await w.run(10_000);
+    expect([tab.notes, tab.reports]).toEqual([[], ['gap', 'missedMs']]);
+
+    for (let i = 0; i < 30; i++) {
+      tab.device.reset();
+      await w.run(4000);
+    }
+    expect(tab.reports).toHaveLength(2);
+  });
+
+  test('reports it although the first welcome is lost', async () => {
+    const { w, tab } = await start();
+    tab.cluster.setMetadata({ room: 'red' });
+    await w.run(6000);
+    tab.device.silence();
+    await tab.device.sleep(120_000);
+    while (tab.to.cluster.member(tab.id)?.state !== 'alive') await w.run(1);
+    tab.device.reset();
+    await w.run(10_000);
+    expect([tab.device.connections, tab.reports[0]]).toEqual([3, 'gap']);
+  });
+
+  test('a tab that drops its metadata reports no long sleep', async () => {
+    const { w, tab } = await start();
+    tab.cluster.setMetadata({ room: 'red' });
+    await w.run(1000);
+    tab.cluster.setMetadata({ room: undefined });
+    await w.run(6000);
+    tab.device.silence();
+    await tab.device.sleep(120_000);
+    await w.run(10_000);
+    expect(tab.reports).toEqual([]);
   });
 
   test("reports nothing for a forgotten sender's broadcast to others", async () => {
