@@ -15,6 +15,8 @@ export interface Scanned {
   readonly pairs: number;
   /** There is a 64-bit integer that is negative or above 2^53. */
   readonly hasBigInt: boolean;
+  /** There is an extension in the form that timestamps before 1970 or after 2514 have. */
+  readonly hasFarTime: boolean;
 }
 
 /**
@@ -32,6 +34,7 @@ export function scan(bytes: Uint8Array, depthMax: number, budget?: Budget): Scan
 class Scanner {
   pairs = 0;
   hasBigInt = false;
+  hasFarTime = false;
   at = 0;
 
   constructor(
@@ -53,6 +56,7 @@ class Scanner {
     if (head === 0xcf || head === 0xd3) {
       this.hasBigInt ||= this.bytes[this.at] !== 0 || (this.bytes[this.at + 1] as number) > 0x1f;
     }
+    if (head === 0xc7) this.hasFarTime = true;
     const isMap = head < 0x90 || head >= 0xde;
     const isArray = !isMap && (head < 0xa0 || head >= 0xdc);
     const size = head < 0xa0 ? head & 15 : this.#uint(lookUp(LENGTH_BYTES, head)) + lookUp(BODY_BYTES, head);
