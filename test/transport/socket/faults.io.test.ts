@@ -191,3 +191,9 @@ test('a denied bind fails, at once for a chosen port', async () => {
   expect(bind).toHaveBeenCalledTimes(1);
   await expect(member()).rejects.toThrow(/cannot bind/);
 });
+
+test('Node asks the kernel for a large receive buffer', async () => {
+  const set = vi.spyOn(Socket.prototype, 'setRecvBufferSize');
+  await member();
+  expect(set.mock.calls).toEqual([[1024 * 1024]]);
+});
