@@ -2,7 +2,7 @@
 import { sleep } from '../../base/deadline.js';
 import { abortError, GossipError } from '../../base/errors.js';
 import { loginGuard, type ModuleHost, settingsOf } from '../../cluster/module-host.js';
-import { RequestError } from '../../index.js';
+import { RequestError } from '../../messages/request-error.js';
 import { FirstConnection } from '../first-connection.js';
 import type { CounterOf, GaugeOf } from '../metrics.js';
 import type { RoutedCall } from '../routed-call.js';

@@ -6,8 +6,8 @@
  * its data again with the next change.
  */
 
+import { GossipError } from '../../base/errors.js';
 import { readOptions } from '../../base/read-options.js';
-import { GossipError } from '../../index.js';
 import type { StoredCell, StoredChange, StoreOwner, StorePersistence } from './persistence.js';
 
 /** Options of {@link indexedDbStorage}. */

@@ -1,9 +1,8 @@
 /** Applies the application's writes, and settles their promises once they are confirmed and saved. */
 
 import { sleep } from '../../base/deadline.js';
-import { errorMessage } from '../../base/errors.js';
+import { errorMessage, GossipError } from '../../base/errors.js';
 import { readOptions } from '../../base/read-options.js';
-import { GossipError } from '../../index.js';
 import type { WriteOptions } from './handles.js';
 import type { Input, Write } from './machine.js';
 import type { Saving } from './saving.js';

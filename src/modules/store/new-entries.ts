@@ -1,5 +1,5 @@
 /** Turns a write of the application into the entries that it creates or marks as removed. */
-import { GossipError } from '../../index.js';
+import { GossipError } from '../../base/errors.js';
 import type { ReplicaContext } from './context.js';
 import { type Entry, makeEntry, removedEntry } from './entry.js';
 import type { Write } from './machine.js';

@@ -1,7 +1,8 @@
 /** Decides whether code that opens a running store again may have it, as after a hot reload. */
 
+import { GossipError } from '../../base/errors.js';
 import type { Caller, Starts } from '../../base/hot-reload.js';
-import { type Cluster, GossipError } from '../../index.js';
+import type { Cluster } from '../../index.js';
 import { resolveStoreOptions, type StoreOptions } from './options.js';
 import type { StoreShell } from './shell.js';
 

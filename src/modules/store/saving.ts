@@ -2,8 +2,7 @@
 
 import { DELAY_MS_MAX } from '../../base/clock.js';
 import { sleep } from '../../base/deadline.js';
-import { errorMessage } from '../../base/errors.js';
-import { GossipError } from '../../index.js';
+import { errorMessage, GossipError } from '../../base/errors.js';
 import { hasBackend, logsOf } from '../backend-logs.js';
 import type { DurableLog } from './durable.js';
 import type { EntryData } from './entry.js';

@@ -1,6 +1,7 @@
 /** Copies and measures values, so that nobody can change saved data, and limits hold. */
+
+import { GossipError } from '../../base/errors.js';
 import { normalizeValue } from '../../base/normalize.js';
-import { GossipError } from '../../index.js';
 
 /** The deepest nesting of lists and maps. Source: `limits.depthMax` of a cluster, less the levels of a message. */
 const DEPTH_MAX = 60;

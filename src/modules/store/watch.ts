@@ -1,10 +1,10 @@
 /** The watchers of a store: handlers, and iterators with a limited queue. */
 
 import { isolate } from '../../base/async-context.js';
+import { GossipError } from '../../base/errors.js';
 import type { Caller } from '../../base/hot-reload.js';
 import { checkKind, readOptions } from '../../base/read-options.js';
 import { AsyncQueue } from '../../base/subscribers.js';
-import { GossipError } from '../../index.js';
 import type { Kind } from './entry.js';
 import type { Change } from './machine.js';
 

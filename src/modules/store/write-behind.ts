@@ -2,7 +2,7 @@
  * Write-behind: hands changes to a store's persistence. There is one save at a time, and the next one takes all changes
  * that came meanwhile.
  */
-import { GossipError } from '../../index.js';
+import { GossipError } from '../../base/errors.js';
 import type { EntryData } from './entry.js';
 import { idOf } from './entry.js';
 import { storedEntry } from './messages.js';

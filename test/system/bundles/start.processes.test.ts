@@ -1,6 +1,6 @@
 /** A member loads few files, as each costs Node up to a millisecond. Other runtimes' entries load no Node modules. */
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { test } from 'vitest';
 import { sources } from '../../../tools/entries.mjs';
 
@@ -19,9 +19,9 @@ function loaded(...entries: string[]): string[] {
   return [...found];
 }
 
-test('a member over sockets starts from six files', () => {
+test('a member over sockets starts from eight files', () => {
   const files = loaded('index.node.js', 'transport/socket/socket.node.js').filter((one) => !one.startsWith('node:'));
-  assert.equal(files.length, 6, files.join('\n'));
+  assert.equal(files.length, 8, files.join('\n'));
 });
 
 test('every file that an entry loads exists', () => {
@@ -39,6 +39,24 @@ test('entries for workers load no Node modules', () => {
   ];
   assert.deepEqual(
     loaded(...entries).filter((one) => one.startsWith('node:')),
+    [],
+  );
+});
+
+/** The built ES modules, relative to `dist/`, without the files that contain everything. */
+const built = () =>
+  readdirSync(new URL('../../../dist/', import.meta.url), { recursive: true, encoding: 'utf8' })
+    .filter((file) => /^(?!cjs|isogossip\.).*\.js$/.test(file))
+    .map((file) => file.replaceAll('\\', '/'));
+
+test('no source module is in two built files', () => {
+  // esbuild starts the code of each source file with a comment that names the file.
+  const modules = built().flatMap((file) => [
+    ...new Set(readFileSync(new URL(`../../../dist/${file}`, import.meta.url), 'utf8').match(/^\/\/ src\/\S+$/gm)),
+  ]);
+  assert.ok(modules.includes('// src/base/errors.ts'));
+  assert.deepEqual(
+    modules.filter((one, at) => modules.indexOf(one) !== at),
     [],
   );
 });
