@@ -1,5 +1,5 @@
 // @ts-check
-/** For `npm start`, which usually follows the build of `npm ci`. */
+/** For `npm start` and `npm run size`, which usually follow the build of `npm ci`. */
 import { fileURLToPath } from 'node:url';
 import { isBuilt } from './fingerprint.mjs';
 

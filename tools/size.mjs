@@ -1,11 +1,14 @@
 /**
- * `npm run size`: what each entry costs a user, in bytes after bundling, minifying and gzip: our own code, and beside it
- * the libraries it brings. Isomorphic
- * entries are built as for a browser. Fails when a leaf is above its limit or when a bundle holds what it must not: a
- * `node:` module in a browser, or code of a plug-in that nobody asked for.
+ * `npm run size`: what a user downloads, in bytes after bundling, minifying and gzip.
+ *
+ * The first table has each entry's sources, and beside them the libraries that it brings. Isomorphic entries are built as
+ * for a browser. The second has typical pages, bundled from the built package as a user's bundler finds it.
+ *
+ * Fails when a page is above its limit, or when a bundle holds what it must not: a `node:` module in a browser, code of a
+ * plug-in that nobody asked for, or code that only shares a chunk with what the page needs.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -14,13 +17,28 @@ import { build } from 'esbuild';
 import { embeddedPage } from './dashboard-page.mjs';
 import { entries, frameworks, singleFile } from './entries.mjs';
 
-/** Limit for a leaf in a page, gzipped, with its libraries. */
-const LEAF_BYTES_MAX = 50_000;
+const CLIENT_IMPORTS = { './client': 'connect,defineMessage,defineRequest,GossipError,RequestError' };
+const LEAF_IMPORTS = {
+  '.': 'createCluster,defineMessage,defineRequest,GossipError,RequestError',
+  './transport/websocket': 'webSocketTransport',
+};
 
-/** Limit for a client in a page, likewise. */
-const CLIENT_BYTES_MAX = 25_500;
+/** What each page imports from each subpath, and its limit, gzipped and with its libraries. */
+const PAGES = [
+  { name: 'client', imports: CLIENT_IMPORTS, bytesMax: 26_000 },
+  { name: 'leaf', imports: LEAF_IMPORTS, bytesMax: 50_500 },
+  { name: 'leaf with channels', imports: { ...LEAF_IMPORTS, './channels': 'createChannels' }, bytesMax: 63_500 },
+  { name: 'leaf with a store', imports: { ...LEAF_IMPORTS, './store': 'createStore' }, bytesMax: 86_000 },
+];
+
 /** The single file has a leaf and a client, which share about half of the client's code. */
-const SINGLE_BYTES_MAX = 62_000;
+const SINGLE_BYTES_MAX = 63_000;
+
+/**
+ * What the built package may add to a page's sources. Source: measured; stray constants add up to 300 bytes, and a chunk
+ * that the page does not need at least 1,700. See `TOGETHER` in build.mjs.
+ */
+const ADDED_BYTES_MAX = 500;
 
 /** What is loaded only where it is wanted, such as the leaf, is not in the bundle of those who do not want it. */
 const loadedLater = {
@@ -32,11 +50,12 @@ const loadedLater = {
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 const define = await embeddedPage();
+const gzipped = (bytes) => gzipSync(bytes, { level: 9 }).byteLength;
 
-/** A file, or `FILE#NAME,NAME` for some of its exports. */
+/** A file or a subpath of the package, or `FILE#NAME,NAME` for some of its exports. */
 function reexport(entry) {
   const [file, names] = entry.split('#');
-  return `export ${names ? `{ ${names} }` : '*'} from './${file}';`;
+  return `export ${names ? `{ ${names} }` : '*'} from '${file.startsWith('isogossip') ? '' : './'}${file}';`;
 }
 
 async function bundle(files, isomorphic, withLibraries, folder = root) {
@@ -58,7 +77,7 @@ async function bundle(files, isomorphic, withLibraries, folder = root) {
   const [output] = Object.values(metafile.outputs);
   return {
     minified: outputFiles[0].contents.byteLength,
-    gzip: gzipSync(outputFiles[0].contents, { level: 9 }).byteLength,
+    gzip: gzipped(outputFiles[0].contents),
     // Only what has bytes in the output: types and what tree shaking removed are no cost.
     files: Object.entries(output.inputs)
       .filter(([, input]) => input.bytesInOutput > 0)
@@ -86,6 +105,22 @@ async function measure({ name, files, isomorphic, forbidden }) {
     libraries,
     wrong,
   };
+}
+
+/** The size of a page from the built package, and how much of it a bundle of the sources lacks. */
+async function measurePage({ name, imports, bytesMax }) {
+  const from = (fileOf) =>
+    bundle(
+      Object.entries(imports).map(([subpath, names]) => `${fileOf(subpath)}#${names}`),
+      true,
+      true,
+    );
+  const built = await from((subpath) => subpath.replace('.', 'isogossip'));
+  const sources = await from((subpath) => {
+    const { source, browserSource } = entries.find((entry) => entry.subpath === subpath);
+    return browserSource ?? source;
+  });
+  return { ...built, name, bytesMax, added: built.gzip - sources.gzip };
 }
 
 /** Of the modules, the core has only the table of their metrics, because `stats()` lists every name. */
@@ -120,7 +155,7 @@ const wanted = [
   },
   {
     name: CLIENT,
-    files: ['src/client/index.browser.ts#connect,defineMessage,defineRequest,GossipError,RequestError'],
+    files: [`src/client/index.browser.ts#${CLIENT_IMPORTS['./client']}`],
     isomorphic: true,
     forbidden: FORBIDDEN_IN_CLIENT,
   },
@@ -138,32 +173,35 @@ const rows = [];
 for (const one of wanted) rows.push(await measure(one));
 
 const number = (value) => value.toLocaleString('en-US').padStart(10);
-console.log(`${'entry (bytes)'.padEnd(32)}${'minified'.padStart(10)}${'gzip'.padStart(10)}${'libraries'.padStart(11)}`);
+console.log(
+  `${'sources (bytes)'.padEnd(32)}${'minified'.padStart(10)}${'gzip'.padStart(10)}${'libraries'.padStart(11)}`,
+);
 for (const { name, minified, own, library, libraries } of rows) {
   console.log(
     `${name.padEnd(32)}${number(minified)}${number(own)} ${number(library)}  ${libraries.join(', ')}`.trimEnd(),
   );
 }
 
-const core = rows.find(({ name }) => name === CORE);
-const leaf = rows.find(({ name }) => name === LEAF);
-const client = rows.find(({ name }) => name === CLIENT);
-const single = rows.find(({ name }) => name === 'isogossip/browser');
+const before = await sizesBefore();
+console.log();
+for (const { name, own, whole } of rows.filter(({ name }) => name === CORE || name === LEAF)) {
+  const grown = before && own - before.sizes.get(name);
+  const growth = before ? `, ${grown < 0 ? '' : '+'}${grown} since ${before.commit}` : '';
+  console.log(`${name}: ${own} bytes${growth}; with its libraries ${whole}`);
+}
+
+const pages = await Promise.all(PAGES.map(measurePage));
+const single = readFileSync(join(root, singleFile.replace(/^src(.*)ts$/, 'dist$1js')));
+pages.push({ name: 'single file', minified: single.byteLength, gzip: gzipped(single), bytesMax: SINGLE_BYTES_MAX });
 
 const problems = rows.flatMap(({ name, wrong }) => wrong.map((what) => `${name} ${what}`));
-const budget = (name, bytes, max = LEAF_BYTES_MAX) => {
-  if (bytes > max) problems.push(`${name} is ${bytes - max} bytes above ${max}`);
-};
-budget(`${LEAF}, with its libraries,`, leaf.whole);
-budget('the single file', single.whole, SINGLE_BYTES_MAX);
-budget(`${CLIENT}, with its libraries,`, client.whole, CLIENT_BYTES_MAX);
-const before = await sizesBefore();
-const growth = ({ name, own }) => {
-  const grown = before && own - before.sizes.get(name);
-  return `${name}: ${own} bytes${before ? `, ${grown < 0 ? '' : '+'}${grown} since ${before.commit}` : ''}`;
-};
-console.log(`\n${growth(core)}; with its libraries ${core.whole}`);
-console.log(`${growth(leaf)}; with its libraries ${leaf.whole} of at most ${LEAF_BYTES_MAX}`);
+console.log(`\n${'built package (bytes)'.padEnd(32)}${['minified', 'gzip', 'limit'].map(number).join('')}`);
+for (const { name, minified, gzip, bytesMax, added = 0, imports = [] } of pages) {
+  console.log(`${name.padEnd(32)}${[minified, gzip, bytesMax].map(number).join('')}`);
+  if (gzip > bytesMax) problems.push(`the ${name} is ${gzip - bytesMax} bytes above ${bytesMax}`);
+  if (added > ADDED_BYTES_MAX) problems.push(`the chunks of build.mjs add ${added} bytes to the ${name}`);
+  problems.push(...imports.map((path) => `the ${name} imports ${path}`));
+}
 for (const problem of problems) console.error(`FAILED ${problem}`);
 process.exitCode = problems.length === 0 ? 0 : 1;
 
