@@ -1,12 +1,11 @@
 /** The largest payload that a browser may send. Several options bound it, so errors name the one that applies. */
 import { HEAD_BYTES } from './call-window.js';
-import { utf8Bytes } from './normalize.js';
 
 /** The most that a member's frame needs beside its payload, for header, ids, tag and cipher. */
 export const MEMBER_FRAME_HEAD_BYTES = 2048;
-/** The most that a browser's frame needs beside its payload and its strings. A leaf's is forwarded, maybe encrypted. */
-export const LEAF_FRAME_HEAD_BYTES = HEAD_BYTES;
-export const CLIENT_FRAME_HEAD_BYTES = 24;
+/** The least that a browser's frame needs beside its payload. Browsers up to 0.8.0 check only their payloads. */
+export const LEAF_HEAD_BYTES_MIN = 44;
+export const CLIENT_HEAD_BYTES_MIN = 6;
 /** A browser's burst, in seconds at its full rate. A payload must fit one burst. */
 export const BURST_S = 2;
 /** What a leaf's store needs. Source: twice its page, which may end with a large entry. */
@@ -16,10 +15,14 @@ export const STORE_PAYLOAD_BYTES = 256 * 1024;
 export const OWN_FRAMES = "this leaf's limits.frameBytesMax";
 export const OWN_DECOMPRESSED = "this leaf's limits.decompressedBytesMax";
 
-/** The largest payload of a packet. If frames set the limit, its tag, name or other strings take some of it. */
-export function payloadRoom(bytesMax: number, option: string | undefined, ...fields: unknown[]): number {
-  if (!option?.endsWith('frameBytesMax')) return bytesMax;
-  return fields.reduce<number>((room, one) => room - (typeof one === 'string' ? utf8Bytes(one) : 0), bytesMax);
+/** Whether a payload is so large that its frame may exceed the limit. Only such a frame needs to be measured. */
+export function isNearFrame(payloadBytes: number, frameBytesMax: number): boolean {
+  return payloadBytes + MEMBER_FRAME_HEAD_BYTES > frameBytesMax;
+}
+
+/** Describes a payload whose frame is above the limit. */
+export function frameTooLarge(what: string, bytes: number, option = 'frameBytesMax'): string {
+  return `${what} of ${bytes} bytes and its header exceed ${describe(option)[0]}`;
 }
 
 /**

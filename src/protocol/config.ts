@@ -3,7 +3,7 @@ import { REVISION } from '../base/features.js';
 import type { Limits } from '../base/limits.js';
 import type { MemberId } from '../base/member-id.js';
 import type { Metadata } from '../base/metadata.js';
-import type { MemberRecord } from '../wire/packet.js';
+import type { MemberRecord, NativePacket } from '../wire/packet.js';
 import type { Timing } from './context.js';
 
 export type { Timing };
@@ -39,6 +39,8 @@ export interface LeafConfig extends MachineConfig {
   proof: Uint8Array;
   /** The application supplies a ticket for each connection attempt, which the gateway checks. */
   hasTickets?: boolean;
+  /** The size of a packet's frame. */
+  frameBytes?(packet: NativePacket): number;
 }
 
 /** Version of the native protocol. A joiner with another version is refused. */

@@ -1,10 +1,12 @@
 /** A payload above any limit fails with that limit's name, and its connection stays. */
 import { describe, expect, test } from 'vitest';
-import { payloadTooLarge } from '../../src/base/payload-limit.js';
+import { CLIENT_HEAD_BYTES_MIN, payloadTooLarge } from '../../src/base/payload-limit.js';
 import type { Subscription } from '../../src/client/index.js';
 import type { ConnectionLimits, Gateway } from '../../src/gateway/gateway.js';
 import { type ClusterOptions, defineMessage, defineRequest } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
+import { TO_GATEWAY } from '../../src/wire/client-packets.js';
+import { Writer } from '../../src/wire/native/bytes.js';
 import { ask, chat, clientWorld } from '../client/world.js';
 import { code } from '../support/cluster-harness.js';
 import { gatewayWorld } from './world.js';
@@ -64,10 +66,17 @@ test.each(['leaf request', 'leaf publish'] as const)("a %s fails for the leaf's 
   expect(route.connections).toBe(1);
 });
 
-test.each(['client request', 'leaf request'] as const)('a %s may almost fill a frame', async (kind) => {
-  const { send, route } = await start(kind, {}, { frameBytesMax: 65_536 }, {});
-  await expect(send(65_536 - 110)).resolves.toBe('saved');
-  expect(route.connections).toBe(1);
+test.each([
+  ['client request', 65_536 - 14],
+  ['leaf request', 65_536 - 52],
+] as const)('a %s may fill a frame to the byte', async (kind, bytes) => {
+  // The frame limit applies also where it is not the smallest option.
+  for (const limits of [{}, { payloadBytesMax: 65_536 }]) {
+    const { send, route } = await start(kind, limits, { frameBytesMax: 65_536 }, {});
+    await expect(send(bytes + 1)).rejects.toEqual(code('ERR_TOO_LARGE', /server's limits.frameBytesMax/));
+    await expect(send(bytes)).resolves.toBe('saved');
+    expect(route.connections).toBe(1);
+  }
 });
 
 /** Sends payloads of each size near a frame of 16 KiB. @returns how many were accepted. */
@@ -100,8 +109,24 @@ test.each([undefined, 't'.repeat(200)])("a leaf's largest broadcast reaches all 
   b.on(note, () => void received++);
   const accepted = await sendNearFrame((data) => h.within(leaf.broadcast(note, data, { tag }), 1000));
   await h.clock.advance(1000);
-  expect(accepted).toBeGreaterThan(tag ? 20 : 220);
+  expect(accepted).toBe(tag ? 78 : 279);
   expect([received, leaf.stats().attached]).toEqual([accepted, 1]);
+});
+
+test('a response above the frame fails its request at once', async () => {
+  const { h, a, leaf: create } = await gatewayWorld({}, { limits: { frameBytesMax: 16_384 } });
+  const { leaf, join } = await create();
+  await join();
+  const fill = defineRequest<number, Uint8Array>(200);
+  leaf.handle(fill, ({ data }) => new Uint8Array(data));
+  await expect(h.within(a.request(leaf.id, fill, 16_384 - 46), 100)).rejects.toEqual(code('ERR_HANDLER'));
+  await expect(h.within(a.request(leaf.id, fill, 16_384 - 47), 100)).resolves.toHaveLength(16_384 - 47);
+  expect(leaf.stats().attached).toBe(1);
+});
+
+test("the terms reserve only a client's smallest header", () => {
+  const request = { kind: 'request', call: 1, type: 1, payload: new Uint8Array(128) } as const;
+  expect(TO_GATEWAY.encode(request, new Writer())).toHaveLength(128 + CLIENT_HEAD_BYTES_MIN);
 });
 
 test('at an older gateway, the error names both candidates', () => {

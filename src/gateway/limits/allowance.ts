@@ -3,7 +3,7 @@
  * exceeds the limit.
  */
 import { HEAD_BYTES } from '../../base/call-window.js';
-import { BURST_S, LEAF_FRAME_HEAD_BYTES, raiseText, STORE_PAYLOAD_BYTES } from '../../base/payload-limit.js';
+import { BURST_S, raiseText, STORE_PAYLOAD_BYTES } from '../../base/payload-limit.js';
 import { TokenBucket } from '../../base/token-bucket.js';
 import type { LeafTerms } from '../../wire/packet.js';
 import type { ConnectionLimits } from '../admission.js';
@@ -26,14 +26,14 @@ export class Allowance {
   #lentMessages = 0;
   #lentBytes = 0;
 
-  /** @param frameRoomBytes - the payload that fits the member's frames. A larger frame ends the connection. */
-  constructor(limits: ConnectionLimits, frameRoomBytes = Number.POSITIVE_INFINITY) {
+  /** @param frameBytesMax - the member's limit. A larger frame ends the connection. */
+  constructor(limits: ConnectionLimits, frameBytesMax = Number.POSITIVE_INFINITY, headBytesMin = 0) {
     const { messagesPerS, bytesPerS, metadataBytesMax } = limits;
     // At least one, or a very low rate would let nothing pass.
     this.#burst = { messages: Math.max(1, messagesPerS * BURST_S), bytes: bytesPerS * BURST_S };
     this.#messages = new TokenBucket(messagesPerS, this.#burst.messages);
     this.#bytes = new TokenBucket(bytesPerS, this.#burst.bytes);
-    const bounds = payloadBounds(limits, frameRoomBytes);
+    const bounds = payloadBounds(limits, frameBytesMax - headBytesMin);
     const { option, bytes: payloadBytesMax } = bounds.reduce((least, one) => (one.bytes < least.bytes ? one : least));
     this.terms = {
       messages: toInteger(messagesPerS),
@@ -41,6 +41,7 @@ export class Allowance {
       payloadBytesMax: toInteger(payloadBytesMax),
       metadataBytesMax: toInteger(metadataBytesMax),
       payloadOption: option,
+      frameBytesMax: toInteger(frameBytesMax),
     };
   }
 
@@ -84,7 +85,7 @@ export class Allowance {
 
 /** A warning for each limit that is too low for the store of a leaf. */
 export function storeWarnings(limits: ConnectionLimits, frameBytesMax: number): string[] {
-  return payloadBounds(limits, frameBytesMax - LEAF_FRAME_HEAD_BYTES)
+  return payloadBounds(limits, frameBytesMax - HEAD_BYTES)
     .filter(({ bytes }) => bytes < STORE_PAYLOAD_BYTES)
     .map(({ option, bytes }) => {
       const problem = `this gateway exposes a store, which stops syncing in a leaf that must send over ${bytes} bytes at once`;

@@ -2,7 +2,7 @@
 
 import { GossipError, memberClosed } from '../../base/errors.js';
 import { CLIENT_REVISION } from '../../base/features.js';
-import { CLIENT_FRAME_HEAD_BYTES, OWN_FRAMES } from '../../base/payload-limit.js';
+import { OWN_FRAMES } from '../../base/payload-limit.js';
 import { type ModuleHost, settingsOf } from '../../cluster/module-host.js';
 import type { MessageType } from '../../messages/message.js';
 import type { Subscription } from '../../subscriptions/subscription.js';
@@ -168,12 +168,8 @@ export class LeafConnector {
 
   /** The gateway does not know how large this leaf's own frames may be. */
   #begin(welcome: Extract<ToClient, { kind: 'welcome' }>): void {
-    const { terms } = welcome;
-    const payloadBytesMax = this.host.frameBytesMax - CLIENT_FRAME_HEAD_BYTES;
-    const own = payloadBytesMax < terms.payloadBytesMax && {
-      terms: { ...terms, payloadBytesMax },
-      payloadOption: OWN_FRAMES,
-    };
+    const { frameBytesMax } = this.host;
+    const own = frameBytesMax < (welcome.frameBytesMax ?? Infinity) && { frameBytesMax, frameOption: OWN_FRAMES };
     this.subscriptions.begin({ ...welcome, ...own, isOfLeaf: true, send: (one) => this.#send(one) });
   }
 
