@@ -9,6 +9,8 @@ export interface PageListener {
   changed(state: { hidden: boolean; look: boolean; asleep: boolean }): unknown;
   /** Called every second. */
   tick?(): unknown;
+  /** The page is about to stop running, and may never continue. `changed` follows. */
+  freezing?(): unknown;
   unloaded(): unknown;
 }
 
@@ -25,17 +27,17 @@ export function followPage(listener: PageListener, signal: AbortSignal): void {
   const isHidden = () => document.visibilityState === 'hidden';
   const notify = (look: boolean, hidden = isHidden(), asleep = false) => listener.changed({ hidden, look, asleep });
   const look = () => notify(true);
+  const freeze = (asleep: boolean) => {
+    listener.freezing?.();
+    notify(false, true, asleep);
+  };
   const options = { signal };
   document.addEventListener('visibilitychange', () => notify(false), options);
-  document.addEventListener('freeze', () => notify(false, true), options);
+  document.addEventListener('freeze', () => freeze(false), options);
   document.addEventListener('resume', look, options);
   addEventListener('online', look, options);
   addEventListener('pageshow', ({ persisted }) => persisted && look(), options);
-  addEventListener(
-    'pagehide',
-    ({ persisted }) => (persisted ? notify(false, true, true) : listener.unloaded()),
-    options,
-  );
+  addEventListener('pagehide', ({ persisted }) => (persisted ? freeze(true) : listener.unloaded()), options);
   const timer = setInterval(() => listener.tick?.(), CLOCK_MS);
   signal.addEventListener('abort', () => clearInterval(timer));
   if (isHidden()) notify(false);

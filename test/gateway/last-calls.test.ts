@@ -1,11 +1,13 @@
 /** A leaf that leaves resolves only the calls that its gateway's limits let pass. */
-import { expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import type { ConnectionLimits, Gateway } from '../../src/gateway/gateway.js';
 import { type ClusterOptions, defineMessage, type GossipError } from '../../src/index.js';
 import { gatewayWorld } from './world.js';
 
 const note = defineMessage<[number, Uint8Array]>(129);
 const upTo = (length: number) => Array.from({ length }, (_, n) => n);
+
+afterEach(() => vi.unstubAllGlobals());
 
 async function start(limits: Partial<ConnectionLimits>, own: Partial<ClusterOptions> = {}) {
   const { h, a, leaf: create } = await gatewayWorld({ limits });
@@ -51,9 +53,12 @@ test.each([0, undefined])('a whole burst leaves at once with timeoutMs %s', asyn
 test.each([
   [{ messagesPerS: 0.5 }, 0, 1, 1],
   [{ messagesPerS: 0.5 }, 5000, 1, 3],
+  [{ messagesPerS: 1 }, 0, 1, 2],
+  [{ messagesPerS: 2.5 }, 0, 1, 5],
   [{ messagesPerS: 5 }, 0, 1, 10],
   [{ messagesPerS: 5 }, 1500, 1, 17],
   [{ bytesPerS: 20_000 }, 0, 15_000, 2],
+  [{ bytesPerS: 20_000, payloadBytesMax: 30_000 }, 0, 12_000, 3],
 ])('rejects what %j does not allow within %i ms', async (limits, timeoutMs, bytes, count) => {
   const { seen, send, leave } = await start(limits);
   send(30, bytes);
@@ -179,4 +184,33 @@ test('the wait goes on while the member list is late', async () => {
   h.clock.schedule(1200, () => link.socket?.release());
   await leave(5000);
   expect(seen).toEqual({ arrived: upTo(12), resolved: upTo(12), errors: new Set() });
+});
+
+test('the burst leaves without waiting for acknowledgements', async () => {
+  const { h, leaf, link, seen, send } = await start({});
+  link.socket?.hold();
+  send(450);
+  void leaf.leave();
+  await h.clock.advance(100);
+  expect([seen.arrived, seen.resolved]).toEqual([upTo(400), []]);
+  link.socket?.release();
+  await h.clock.advance(3000);
+  expect(seen).toEqual({ arrived: upTo(450), resolved: upTo(450), errors: new Set() });
+});
+
+test.each(['freeze', 'pagehide'])('%s sends the calls that leave() waits for', async (type) => {
+  const page = new EventTarget();
+  vi.stubGlobal('document', page);
+  vi.stubGlobal('addEventListener', page.addEventListener.bind(page));
+  const { h, leaf, link, seen, send } = await start({ messagesPerS: 5 });
+  link.socket?.hold();
+  send(12);
+  void leaf.leave();
+  await h.clock.advance(500);
+  page.dispatchEvent(Object.assign(new Event(type), { persisted: true }));
+  await h.clock.advance(100);
+  expect(seen.arrived).toEqual(upTo(12));
+  link.socket?.release();
+  await h.clock.advance(2000);
+  expect([seen.resolved, seen.errors]).toEqual([[], new Set(['ERR_CLOSED'])]);
 });

@@ -42,6 +42,7 @@ export class Allowance {
       metadataBytesMax: toInteger(metadataBytesMax),
       payloadOption: option,
       frameBytesMax: toInteger(frameBytesMax),
+      burst: { messages: toInteger(this.#burst.messages), bytes: toInteger(this.#burst.bytes) },
     };
   }
 
