@@ -36,6 +36,25 @@ test('shared connections above the limit displace the one unused the longest', a
   assert.deepEqual(a.host.disconnections, []);
 });
 
+test.each([false, true])('a connection that is used again stays (isLone: %s)', async (isLone) => {
+  const a = await member({}, { connectionsMax: 2 });
+  const peers = await Promise.all(Array.from({ length: 3 }, () => server((socket) => socket.resume())));
+  for (const i of [0, 1, 0, 2, 0])
+    await a.transport.send(peers[i]?.address ?? '', new Uint8Array(5), { ...SHARED, isLone });
+  await vi.waitFor(
+    () =>
+      assert.deepEqual(
+        peers.map((peer) => [peer.accepted(), peer.sockets.size]),
+        [
+          [1, 1],
+          [1, 0],
+          [1, 1],
+        ],
+      ),
+    10_000,
+  );
+});
+
 test('many frames to one peer share one connection, also while it is being dialled', async () => {
   const peer = await server((socket) => socket.resume());
   const a = await member();
