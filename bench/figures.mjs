@@ -31,14 +31,17 @@ export function renew(figures, report) {
     if (rows.length === 0) continue;
     renewed[part] = rows.filter(({ isBeside }) => !isBeside);
     renewed.origins[part] = { taken, source };
-    renewed.taken = taken;
+    if (!PARTS[part].hasOwnOrigin) renewed.taken = taken;
   }
   return renewed;
 }
 
-/** @throws unless all parts have the version, commit, date and machine of the latest, because the page states only those. */
+/**
+ * @throws unless all parts have the version, commit, date and machine of the latest, because the page states only those.
+ *   A part that `hasOwnOrigin` may differ.
+ */
 export function checkOrigins({ taken, origins }) {
-  const older = Object.keys(origins).filter((part) => origins[part].taken !== taken);
+  const older = Object.keys(origins).filter((part) => origins[part].taken !== taken && !PARTS[part]?.hasOwnOrigin);
   if (older.length > 0)
     throw new Error(`some figures are not of ${taken}; run: npm run bench -- --save --only ${older.join()}`);
 }

@@ -15,7 +15,7 @@ const USAGE = `usage: npm run bench -- [--only PART,...] [--save | --quick] [--j
   --save    merge each part into bench/figures.json as it ends, and then write docs/performance.md
   --quick   small sizes and short windows, to check that a part runs
   --json    one JSON object on standard output instead of tables
-  --beside  the dist folder of another build, to compare with in rooms, requests and functions; its rows are not saved
+  --beside  the dist folder of another build, to compare with in rooms, requests, large and functions; its rows are not saved
   --gossip  a built bench/peers/gossip, for a machine on which Go cannot fetch that library
 `;
 

@@ -15,7 +15,7 @@ function page(figures) {
   const others = figures.kinds.filter(({ name }) => name !== 'isogossip');
   return paragraphs(
     '# Performance',
-    `All figures are of ${figures.taken}. A range covers all ${RUNS} runs. A ratio is isogossip's cost divided by that of another system, so lower is better. A **bold** figure marks where isogossip loses.`,
+    `Unless a section says otherwise, its figures are of ${figures.taken}. A range covers all ${RUNS} runs. A ratio is isogossip's cost divided by that of another system, so lower is better. A **bold** figure marks where isogossip loses.`,
     section('Failure detection', figures.detect, detection),
     capacity(figures),
     members(figures),

@@ -1,5 +1,6 @@
 // Membership, and messages between members, in docs/performance.md.
 import { distinct, list, number, paragraphs, range, section, significant, table } from './page-format.mjs';
+import { largePayloads } from './page-large.mjs';
 import { ratioTable } from './page-ratios.mjs';
 import { agree } from './ratios.mjs';
 import { median } from './statistics.mjs';
@@ -141,6 +142,7 @@ export function members(figures) {
     section('Broadcasts', figures.broadcast, broadcasts),
     section('Idle members', figures.idle, idleCost),
     section('Requests', figures.requests, requests),
+    largePayloads(figures),
     section('Messages between servers', figures.servers, betweenServers),
     section('Long links and streams', [...(figures.longLink ?? []), ...(figures.streams ?? [])], transfers),
     section('Locks', figures.locks, locks),

@@ -17,6 +17,7 @@ import { measureDetection } from './detect.mjs';
 import { measureDurable } from './durable.mjs';
 import { measureGrowth } from './growth.mjs';
 import { measureIdle } from './idle.mjs';
+import { measureLarge } from './large.mjs';
 import { measureLeaves } from './leaves.mjs';
 import { measureLongLink } from './long-link.mjs';
 import { measureOneUser } from './one-user.mjs';
@@ -53,7 +54,8 @@ const rooms = (measure, warmMessages = 6000) =>
 /**
  * `measure` gets the settings of `full` or `quick`, and returns rows, which `table` prints. `needs` names checks in
  * main.mjs. A part is measured `runs` times, by default once. An `isOptional` part runs only when `--only` names it,
- * and is not published. An `isCount` part also holds on a busy machine.
+ * and is not published. An `isCount` part also holds on a busy machine. A part that `hasOwnOrigin` may be saved alone,
+ * because its section of the page then states its commit, date and machine.
  */
 export const PARTS = {
   detect: {
@@ -87,6 +89,14 @@ export const PARTS = {
     { runs: RUNS, turns: 12, warmSingle: 8000, warmMany: 200_000 },
     { turns: 1, warmSingle: 90, warmMany: 400 },
   ),
+  large: {
+    hasOwnOrigin: true,
+    ...comparison(
+      measureLarge,
+      { runs: RUNS, warmTurns: 2, turns: 5, share: 1 },
+      { warmTurns: 0, turns: 1, share: 0.1 },
+    ),
+  },
   locks: comparison(
     measureLocks,
     { runs: RUNS, turns: 12, turnMs: 100, warmMs: 6000 },

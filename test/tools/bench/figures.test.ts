@@ -61,6 +61,20 @@ test('no page is generated from figures of two dates', () => {
   expect(() => generatedFiles(mixed, () => '')).toThrow(/--only idle$/);
 });
 
+test('large payloads are shown with their own commit', () => {
+  const measured = { job: '1 MB', heap: 'small heap', ratios: [2] };
+  const large = ['fetch', 'without the flag'].map((peer) => ({ ...measured, peer }));
+  const report = { date: '2026-01-02', machine: { ...machine, commit: '0123abcd' }, kinds: [], large };
+  const pageOf = (figures: typeof before) =>
+    generatedFiles(figures, (path) => readFileSync(path, 'utf8'))['docs/performance.md'];
+
+  const alone = pageOf(renew(before, report));
+  expect(alone).toContain('its figures are of isogossip 1 on 2026-01-01');
+  expect(alone).toContain('this section are of isogossip 1 (commit 0123abcd) on 2026-01-02');
+  expect(alone).toContain('| 1 MB | **2.00** |');
+  expect(pageOf(renew(before, { ...report, idle: before.idle }))).not.toContain('this section are of');
+});
+
 test('optional parts of a report are not saved', () => {
   expect(renew(before, { date: '2026-01-02', machine, kinds: [], durable: [{ entries: 1 }] })).toEqual(before);
 });
