@@ -2,6 +2,7 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import type { ConnectionLimits, Gateway } from '../../src/gateway/gateway.js';
 import { type ClusterOptions, defineMessage, type GossipError } from '../../src/index.js';
+import { outcomeOf, TabWorld, note as text } from '../support/tab-world.js';
 import { gatewayWorld } from './world.js';
 
 const note = defineMessage<[number, Uint8Array]>(129);
@@ -73,6 +74,18 @@ test('a burst that was just used is not counted again', async () => {
   send(10);
   await leave(100, { timeoutMs: 0 });
   expect(seen).toEqual({ arrived: upTo(10), resolved: upTo(10), errors: new Set(['ERR_CLOSED']) });
+});
+
+test('new metadata takes its part of the last burst', async () => {
+  const w = new TabWorld();
+  const server = await w.server({ options: { limits: { messagesPerS: 2.5 } } });
+  const { cluster } = await w.tab(server);
+  cluster.setMetadata({ status: 'away' });
+  const calls = upTo(6).map((n) => outcomeOf(cluster.broadcast(text, `${n}`)));
+  void cluster.leave({ timeoutMs: 0 });
+  await w.run(2000);
+  expect(server.notes).toHaveLength(4);
+  expect(calls.filter(({ value }) => value === 'done')).toHaveLength(4);
 });
 
 test('a closing page ends the wait, and sends the rest', async () => {
