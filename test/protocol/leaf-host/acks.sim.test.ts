@@ -48,13 +48,14 @@ describe.each(['the same', 'another'])('back at %s gateway', (where) => {
     expect(tab.reports).toHaveLength(2);
   });
 
-  test('reports it although the first welcome is lost', async () => {
-    const { w, tab } = await start();
+  test.each(['stays', 'moves on'])('reports it although the first welcome is lost, and it %s', async (next) => {
+    const { w, a, b, tab } = await start();
     tab.cluster.setMetadata({ room: 'red' });
     await w.run(6000);
     tab.device.silence();
     await tab.device.sleep(120_000);
     while (tab.to.cluster.member(tab.id)?.state !== 'alive') await w.run(1);
+    if (next === 'moves on') tab.to = tab.to === a ? b : a;
     tab.device.reset();
     await w.run(10_000);
     expect([tab.device.connections, tab.reports[0]]).toEqual([3, 'gap']);
