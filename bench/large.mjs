@@ -14,10 +14,10 @@ const HEAPS = { 'small heap': 0, 'large heap': LIVE_MB };
 
 /** `times` is the number of calls in a turn. A turn spans several garbage collections, or a median would miss them. */
 const JOBS = [
-  { what: '64 kB of bytes', call: 'bytes', size: 64_000, times: 250 },
-  { what: '1 MB of bytes', call: 'bytes', size: 1_000_000, times: 25 },
-  { what: '1 MB of records', call: 'records', size: 1_000_000, times: 4 },
-  { what: 'a stream of 100 MB', call: 'stream', size: 100_000_000, times: 1 },
+  { what: '64 kB of bytes', call: 'bytes', size: 64_000, times: 150 },
+  { what: '1 MB of bytes', call: 'bytes', size: 1_000_000, times: 20 },
+  { what: '1 MB of records', call: 'records', size: 1_000_000, times: 3 },
+  { what: 'a stream of 50 MB', call: 'stream', size: 50_000_000, times: 1 },
 ];
 
 /** @returns a function that runs a turn of a job, and returns the milliseconds of one call. */
