@@ -211,19 +211,66 @@ test('the burst leaves without waiting for acknowledgements', async () => {
   expect(seen).toEqual({ arrived: upTo(450), resolved: upTo(450), errors: new Set() });
 });
 
-test.each(['freeze', 'pagehide'])('%s sends the calls that leave() waits for', async (type) => {
+/** @returns a function that fires an event of a page that may come back. */
+function stubPage(): (type: string) => void {
   const page = new EventTarget();
   vi.stubGlobal('document', page);
   vi.stubGlobal('addEventListener', page.addEventListener.bind(page));
+  return (type) => void page.dispatchEvent(Object.assign(new Event(type), { persisted: true }));
+}
+
+test.each(['freeze', 'pagehide'])('%s sends the calls that leave() waits for', async (type) => {
+  const tell = stubPage();
   const { h, leaf, link, seen, send } = await start({ messagesPerS: 5 });
   link.socket?.hold();
   send(12);
   void leaf.leave();
   await h.clock.advance(500);
-  page.dispatchEvent(Object.assign(new Event(type), { persisted: true }));
+  tell(type);
   await h.clock.advance(100);
   expect(seen.arrived).toEqual(upTo(12));
   link.socket?.release();
   await h.clock.advance(2000);
   expect([seen.resolved, seen.errors]).toEqual([[], new Set(['ERR_CLOSED'])]);
+});
+
+test('a page that is not leaving returns from the cache', async () => {
+  const tell = stubPage();
+  const { h, leaf, seen, send } = await start({ messagesPerS: 5 });
+  send(12);
+  for (const type of ['pagehide', 'freeze', 'resume', 'pageshow']) tell(type);
+  await h.clock.advance(5000);
+  expect([leaf.closed.aborted, seen.arrived, seen.errors]).toEqual([false, upTo(12), new Set()]);
+});
+
+test('a freeze resolves no call that only then fits', async () => {
+  const tell = stubPage();
+  const { h, leaf, link, seen, send } = await start({ messagesPerS: 5 });
+  send(5);
+  await h.clock.advance(100);
+  link.socket?.hold();
+  send(12);
+  void leaf.leave();
+  await h.clock.advance(900);
+  tell('freeze');
+  await h.clock.advance(2000);
+  expect([seen.resolved, seen.errors]).toEqual([upTo(5), new Set(['ERR_CLOSED'])]);
+});
+
+test('a freeze just after a sleep keeps leave() waiting', async () => {
+  const w = new TabWorld();
+  const server = await w.server({ options: { limits: { messagesPerS: 1 } } });
+  const tell = stubPage();
+  const { cluster, device } = await w.tab(server);
+  const calls = upTo(6).map((n) => outcomeOf(cluster.broadcast(text, `${n}`)));
+  void cluster.leave();
+  await w.run(500);
+  device.silence();
+  await device.sleep(30_000);
+  await w.run(1100);
+  tell('freeze');
+  tell('resume');
+  await w.run(20_000);
+  expect(calls.map(({ value }) => value)).toEqual(upTo(6).map(() => 'done'));
+  expect(server.notes).toHaveLength(6);
 });

@@ -113,6 +113,21 @@ test.each([undefined, 't'.repeat(200)])("a leaf's largest broadcast reaches all 
   expect([received, leaf.stats().attached]).toEqual([accepted, 1]);
 });
 
+test('a full frame that fits the window is relayed at once', async () => {
+  const note = defineMessage<Uint8Array>(60_000);
+  const { h, b, leaf: create } = await gatewayWorld({}, { limits: { frameBytesMax: 4096 } });
+  const { leaf, join } = await create('', { limits: { frameBytesMax: 16_384 } });
+  await join();
+  // These open the window.
+  for (let i = 0; i < 10; i++) await h.within(leaf.broadcast(note, new Uint8Array(3000)), 100);
+  await h.clock.advance(100);
+  let received = 0;
+  b.on(note, () => void received++);
+  await h.within(leaf.broadcast(note, new Uint8Array(4096 - 54)), 100);
+  await h.clock.advance(50);
+  expect(received).toBe(1);
+});
+
 test('a response above the frame fails its request at once', async () => {
   const { h, a, leaf: create } = await gatewayWorld({}, { limits: { frameBytesMax: 16_384 } });
   const { leaf, join } = await create();
