@@ -31,6 +31,15 @@ const PAGES = [
   { name: 'leaf with a store', imports: { ...LEAF_IMPORTS, './store': 'createStore' }, bytesMax: 86_000 },
 ];
 
+/** Pages that have no limit, but must not get code that they do not need from the chunks either. */
+const OTHER_PAGES = [
+  { name: 'client with shared tabs', imports: { ...CLIENT_IMPORTS, './transport/shared-tabs': 'sharedTabs' } },
+  ...['election', 'group', 'lock', 'ring', 'schedule', 'streams', 'store/indexed-db', 'codec/msgpack'].map((path) => ({
+    name: `leaf with isogossip/${path}`,
+    imports: { ...LEAF_IMPORTS, [`./${path}`]: '' },
+  })),
+];
+
 /** The single file has a leaf and a client, which share about half of the client's code. */
 const SINGLE_BYTES_MAX = 63_000;
 
@@ -196,9 +205,11 @@ pages.push({ name: 'single file', minified: single.byteLength, gzip: gzipped(sin
 
 const problems = rows.flatMap(({ name, wrong }) => wrong.map((what) => `${name} ${what}`));
 console.log(`\n${'built package (bytes)'.padEnd(32)}${['minified', 'gzip', 'limit'].map(number).join('')}`);
-for (const { name, minified, gzip, bytesMax, added = 0, imports = [] } of pages) {
+for (const { name, minified, gzip, bytesMax } of pages) {
   console.log(`${name.padEnd(32)}${[minified, gzip, bytesMax].map(number).join('')}`);
   if (gzip > bytesMax) problems.push(`the ${name} is ${gzip - bytesMax} bytes above ${bytesMax}`);
+}
+for (const { name, added = 0, imports = [] } of [...pages, ...(await Promise.all(OTHER_PAGES.map(measurePage)))]) {
   if (added > ADDED_BYTES_MAX) problems.push(`the chunks of build.mjs add ${added} bytes to the ${name}`);
   problems.push(...imports.map((path) => `the ${name} imports ${path}`));
 }
