@@ -19,5 +19,11 @@ export type {
   SimulationOptions,
 } from './options.js';
 export { createSimulation, type Simulation } from './simulation.js';
-export { createTestCluster, type TestClientOptions, type TestCluster, type TestMemberOptions } from './test-cluster.js';
+export {
+  createTestCluster,
+  type TestClientOptions,
+  type TestCluster,
+  type TestLeafOptions,
+  type TestMemberOptions,
+} from './test-cluster.js';
 export type { Traffic } from './traffic.js';

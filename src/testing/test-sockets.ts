@@ -1,4 +1,5 @@
-/** In-memory WebSockets between the clients and gateways of a test cluster. They need no timers. */
+/** In-memory WebSockets between a test cluster's gateways and its clients or leaves. They need no timers. */
+import { checkKind } from '../base/read-options.js';
 import { PushedSocket, type WebSocketAcceptor } from '../transport/websocket/pushed.js';
 
 const [CONNECTING, OPEN, CLOSED] = [0, 1, 3];
@@ -32,11 +33,11 @@ class MemorySocket extends PushedSocket {
   }
 }
 
-/** The network of one client. */
+/** The network of one client or leaf. */
 export class TestSockets {
   /** One URL for each gateway. */
   readonly urls: string[];
-  /** The class that the client connects with. */
+  /** The class that it connects with. */
   readonly WebSocket: new (
     url: string,
   ) => MemorySocket;
@@ -44,6 +45,7 @@ export class TestSockets {
   #isOnline = true;
 
   constructor(gateways: readonly WebSocketAcceptor[], headers: Readonly<Record<string, string>> = {}) {
+    for (const gateway of gateways) checkKind('gateway.accept', gateway?.accept, 'function');
     this.urls = gateways.map((_, index) => `ws://gateway-${index + 1}.test/`);
     const dial = (socket: MemorySocket, url: string): void => {
       const gateway = gateways[this.urls.indexOf(url)];
