@@ -73,6 +73,20 @@ test('a crashed leaf is dead, unlike one that leaves', async () => {
   expect([crashed, leaving].map(({ id }) => server.member(id)?.state)).toEqual(['dead', 'leaving']);
 });
 
+test('the gateway of a crashed leaf sees a broken connection', async () => {
+  const { gateways, addLeaf, crash, advance } = await start();
+  const codes: unknown[] = [];
+  const leaf = await addLeaf({
+    accept(socket, info) {
+      socket.addEventListener('close', ({ code }) => codes.push(code));
+      gateways[0]?.accept(socket, info);
+    },
+  });
+  await leaf.join();
+  await Promise.all([crash(leaf), advance(0)]);
+  expect(codes).toEqual([1006]);
+});
+
 test.each(['crashes', 'leaves'])('a leaf moves on when its gateway %s', async (how) => {
   const { members, open, crash, advance } = await start(3);
   const leaf = await open();
