@@ -4,10 +4,13 @@ import { test } from 'vitest';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
 import { uuidV7 } from '../../../src/cluster/uuid.js';
 import { msgpack } from '../../../src/codec/msgpack.js';
+import { TO_CLIENT } from '../../../src/wire/client-packets.js';
 import type { NativeEnv } from '../../../src/wire/env.js';
+import { Writer } from '../../../src/wire/native/bytes.js';
 import { decodeNativeFrame, encodeNativeFrame } from '../../../src/wire/native/frame.js';
 import { MEMBER_PACKETS } from '../../../src/wire/native/member-packets.js';
 import type { NativePacket } from '../../../src/wire/packet.js';
+import { PAGE } from '../../../src/wire/stream-reads.js';
 
 const origin = uuidV7();
 const newEnv = (): NativeEnv => ({
@@ -48,4 +51,15 @@ test('a short packet never retains a long buffer', () => {
   assert.ok(short.buffer.byteLength <= 8192);
   payloadOf(long, env);
   assert.ok(payloadOf(short, env).buffer.byteLength <= 8192);
+});
+
+// Each browser's send queue would copy a frame that is only a part of its buffer.
+test('a long frame for browsers fills its buffer', () => {
+  const frame = TO_CLIENT.encode({ kind: 'done', call: 1, payload: new Uint8Array(200_000) }, new Writer());
+  assert.equal(frame.buffer.byteLength, frame.length);
+});
+
+test('the end of a long page does not double its buffer', () => {
+  const page = PAGE.encode({ state: 'open', first: 0, lengths: [200_000], bytes: new Uint8Array(200_000) });
+  assert.equal(page.buffer.byteLength, page.length);
 });
