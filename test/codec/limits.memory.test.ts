@@ -90,3 +90,13 @@ describe.each([
     expect(codec.decode(codec.encode(1))).toBe(1);
   });
 });
+
+test('msgpack retains no long key at any level', () => {
+  const codec = msgpack();
+  const nested = (levels: number, key: string): unknown => (levels > 0 ? [nested(levels - 1, key)] : { [key]: 1 });
+  const before = retainedBytes();
+  for (let levels = 32; levels > 0; levels--) codec.decode(codec.encode(nested(levels, 'k'.repeat(MIB + levels))));
+  // V8 may keep a key in a hidden class for a while.
+  expect(retainedBytes() - before).toBeLessThan(8 * MIB);
+  expect(codec.decode(codec.encode(1))).toBe(1);
+});
