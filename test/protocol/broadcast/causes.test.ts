@@ -50,3 +50,27 @@ test('a server that died after a cause changes no way', () => {
   const causes = causesOf([held(0)], { state: 'dead', stateMs: 1001 });
   expect(causes.needsTree(RELAY, causes.forAll())).toBe(false);
 });
+
+test('an unknown neighbor gets no copy', () => {
+  const causes = new Causes({ nowMs: 1100, members: { get: () => undefined } } as never);
+  causes.add(held(0));
+  expect(causes.forLink(PEER, held(1))).toEqual([]);
+});
+
+test('only the tree messages of other origins are causes', () => {
+  const own = [held(1, { way: 'tree' }), held(2, { way: 'tree' })];
+  expect([ORIGIN, PEER].map((id) => causesOf(own).needsTree(id, []))).toEqual([false, true]);
+  expect(causesOf([held(0, { way: 'tree', origin: PEER }), ...own]).needsTree(ORIGIN, [])).toBe(true);
+});
+
+test('every server gets a cause only once', () => {
+  const causes = causesOf([held(0)]);
+  causes.copied(causes.forAll());
+  causes.copied(causes.forAll());
+  causes.add(held(1));
+  expect(serials(causes.forAll())).toEqual([1]);
+});
+
+test('a message is a cause for 500 ms', () => {
+  expect(serials(causesOf([held(0, { atMs: 599 }), held(1, { atMs: 600 })]).forAll())).toEqual([1]);
+});
