@@ -1,0 +1,249 @@
+/** The rules of the rooms example on two replicas in virtual time, its guide, and its demo login. */
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type Cluster, defineMessage, defineRequest } from 'isogossip';
+import { createChannels } from 'isogossip/channels';
+import { type Authorize, createGateway, type Gateway } from 'isogossip/gateway';
+import { createStore } from 'isogossip/store';
+import { createTestCluster, type TestCluster } from 'isogossip/testing';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { accessRules, openRooms } from '../../../examples/rooms/poker.mjs';
+import { blocksOf, textOf } from '../../support/io/docs.js';
+import { freePort } from '../../support/io/free-port.js';
+import { endAll, Program } from '../../support/io/program.js';
+import { SERVER, startReplica, stopReplica } from './rooms-replica.js';
+
+interface Table {
+  host: string | null;
+  round: string;
+  votes: [user: string, card: number | 'voted'][];
+}
+
+describe('two replicas', () => {
+  const TTL_MS = 300_000;
+  const [chat, nudge] = [defineMessage<string>('chat'), defineRequest('nudge')];
+  const REFUSED = { code: 'ERR_REFUSED' };
+  let cluster: TestCluster;
+  let gateways: Gateway[];
+  const closedRooms = new Set(['private']);
+
+  const checkLogin = ({ cookie }: Parameters<Authorize>[0], room: string) =>
+    closedRooms.has(room) ? 'not invited' : { user: cookie('user') };
+  const serve = async (member: Cluster) =>
+    createGateway(member, {
+      ...accessRules(checkLogin),
+      url: 'ws://localhost/',
+      channels: createChannels(member),
+      sharedState: await openRooms(member, TTL_MS),
+    });
+
+  /** Lets time pass while a call runs. */
+  const during = async <T>(call: Promise<T>, ms = 500) => (await Promise.all([call, cluster.advance(ms)]))[0];
+  const addLeaf = (user: string, ticket: string | (() => string), replica = 0) =>
+    cluster.addLeaf(gateways[replica] as Gateway, { ticket, headers: { cookie: `user=${user}` }, logger: {} });
+
+  /** The rooms' store, at one more replica. */
+  const openStore = async () =>
+    during(createStore(await during(cluster.add()), { name: 'rooms', durable: true, serverOnly: true }));
+
+  /** Does what the page does, and records all that arrives. */
+  async function open(user: string, room: string, replica: number, ticket = () => room) {
+    const leaf = await addLeaf(user, ticket, replica);
+    const heard: string[] = [];
+    const tables: Table[] = [];
+    leaf.on(chat, ({ data }) => heard.push(data));
+    leaf.handle(nudge, () => user);
+    await during(leaf.join());
+    const subscribing = createChannels(leaf).subscribe(`room:${room}`);
+    await during(
+      subscribing.then((channel) => channel.on<Table>('state', (state) => tables.push(state.get('table') as Table))),
+      6000,
+    );
+    const table = () => tables.at(-1) as Table;
+    const ask = (name: string, data: unknown = null) =>
+      during(leaf.request(leaf.self.via as string, defineRequest(name), data));
+    const vote = (card: unknown, round = table().round) => ask('vote', { round, card });
+    const sees = () => leaf.members().flatMap(({ via, id }) => (via && id !== leaf.id ? id : []));
+    return { leaf, heard, tables, table, ask, vote, sees, cards: () => Object.fromEntries(table().votes) };
+  }
+
+  beforeEach(async () => {
+    cluster = await createTestCluster(2);
+    gateways = await during(Promise.all(cluster.members.map(serve)));
+  });
+  afterEach(() => cluster.close());
+
+  test('cards stay hidden until revealed, in each round', async () => {
+    const [ada, ben] = [await open('ada', 'red', 0), await open('ben', 'red', 1)];
+    await ada.ask('claim');
+    for (const card of [3, 8]) {
+      ada.tables.splice(0, ada.tables.length - 1);
+      await ben.vote(13);
+      await ben.vote(card);
+      await ada.vote(1);
+      expect(new Set(ada.tables.map(({ votes }) => new Map(votes).get('ben')))).toEqual(new Set([undefined, 'voted']));
+      expect(ben.cards()).toEqual({ ada: 'voted', ben: card });
+      await ada.ask('reveal');
+      for (const tab of [ada, ben]) expect(tab.cards()).toEqual({ ada: 1, ben: card });
+      await expect(ben.vote(5)).rejects.toMatchObject({ code: 'closed' });
+      const { round } = ben.table();
+      await ada.ask('next');
+      expect(ben.cards()).toEqual({});
+      await expect(ben.vote(5, round)).rejects.toMatchObject({ code: 'closed' });
+    }
+    for (const card of [4, '5', null]) await expect(ben.vote(card)).rejects.toMatchObject({ code: 'invalid' });
+    await expect(ben.ask('vote')).rejects.toMatchObject({ code: 'invalid' });
+  });
+
+  test('a lagging replica reveals no card of the next round', async () => {
+    const [ada, ben] = [await open('ada', 'red', 0), await open('ben', 'red', 1)];
+    await ada.ask('claim');
+    await ada.vote(1);
+    await ada.ask('reveal');
+    // A vote overtakes the start of its round.
+    const store = await openStore();
+    await during(store.set('room:red/vote/cy', { user: 'cy', round: 'next', card: 13 }));
+    expect(ben.cards()).toEqual({ ada: 1 });
+    await during(store.set('room:red/round', { id: 'next', shown: false }));
+    expect(ben.cards()).toEqual({ cy: 'voted' });
+  });
+
+  test('the role passes only when all its tabs are gone', async () => {
+    const [zoe, phone] = [await open('zoe', 'red', 0), await open('zoe', 'red', 0)];
+    await open('zoe', 'blue', 0);
+    await expect(zoe.ask('reveal')).rejects.toMatchObject({ code: 'forbidden' });
+    await zoe.ask('claim');
+    const ada = await open('ada', 'red', 1);
+    for (const name of ['reveal', 'next']) await expect(ada.ask(name)).rejects.toMatchObject({ code: 'forbidden' });
+    await during(zoe.leaf.leave());
+    await expect(ada.ask('claim')).rejects.toMatchObject({ code: 'taken' });
+
+    cluster.partition(phone.leaf);
+    const state = () => cluster.members[1]?.member(phone.leaf.id)?.state;
+    while (state() === 'alive') await cluster.advance(100);
+    expect(state()).toBe('suspect');
+    await expect(ada.ask('claim')).rejects.toMatchObject({ code: 'taken' });
+    await cluster.advance(20_000);
+    expect(ada.table().host).toBe('zoe');
+    await ada.ask('claim');
+    cluster.heal();
+    await cluster.advance(20_000);
+    expect(phone.table().host).toBe('ada');
+    await expect(phone.ask('reveal')).rejects.toMatchObject({ code: 'forbidden' });
+  });
+
+  test('an unused room expires, and a used one stays', async () => {
+    const [red, blue] = [await open('ada', 'red', 0), await open('ada', 'blue', 1)];
+    for (const tab of [red, blue]) {
+      await tab.ask('claim');
+      await tab.ask('next');
+      await tab.vote(5);
+    }
+    await cluster.advance(TTL_MS - 60_000);
+    await blue.ask('next');
+    await blue.vote(8);
+    expect(red.cards()).toEqual({ ada: 5 });
+    await cluster.advance(90_000);
+    expect(red.table()).toEqual({ host: null, round: '', votes: [] });
+    expect(blue.table()).toMatchObject({ host: 'ada', votes: [['ada', 8]] });
+
+    const store = await openStore();
+    expect(store.keys().sort()).toEqual(['room:blue/host', 'room:blue/round', 'room:blue/vote/ada']);
+  });
+
+  test('rooms share nothing, even those of one user', async () => {
+    const [ada, ben] = [await open('ada', 'red', 0), await open('ben', 'red', 1)];
+    const others = [await open('ada', 'red-2', 0), await open('ada', 'blue', 1)];
+    await ada.ask('claim');
+    await ada.vote(5);
+    await during(ada.leaf.broadcast(chat, 'hello', { tag: 'room:red' }));
+    expect(await during(ada.leaf.request(ben.leaf.id, nudge, null))).toBe('ben');
+
+    for (const { leaf, ask, sees, heard, table } of others) {
+      for (const options of [{}, { tag: 'room:red' }, { tag: 'user=ada' }])
+        await expect(during(leaf.broadcast(chat, 'stray', options))).rejects.toMatchObject(REFUSED);
+      await expect(during(leaf.request(ada.leaf.id, nudge, null))).rejects.toThrow();
+      await expect(during(createChannels(leaf).subscribe('room:red'))).rejects.toMatchObject(REFUSED);
+      await expect(ask('reveal')).rejects.toMatchObject({ code: 'forbidden' });
+      expect([sees(), heard, table()]).toEqual([[], [], { host: null, round: '', votes: [] }]);
+    }
+    expect([ada.sees(), ada.heard, ben.heard]).toEqual([[ben.leaf.id], [], ['hello']]);
+  });
+
+  test('broadcasts do not follow a tab into another room', async () => {
+    let room = 'red';
+    const [ada, ben] = [await open('ada', 'red', 0, () => room), await open('ben', 'blue', 1)];
+    cluster.partition(ben.leaf);
+    await during(ada.leaf.broadcast(chat, 'for red', { tag: 'room:red' }));
+    room = 'blue';
+    await during(ada.leaf.reconnect());
+    await during(ada.leaf.broadcast(chat, 'for blue', { tag: 'room:blue' }));
+    cluster.heal();
+    await cluster.advance(20_000);
+    expect(ben.heard).toEqual(['for blue']);
+  });
+
+  test('a refused tab returns by itself once it may', async () => {
+    const ada = await open('ada', 'green', 0);
+    await ada.vote(5);
+    closedRooms.add('green');
+    await during((gateways[1] as Gateway).disconnect({ user: 'ada' }), 5000);
+    expect(ada.table()).toBeUndefined();
+    closedRooms.delete('green');
+    await cluster.advance(65_000);
+    expect(ada.cards()).toEqual({ ada: 5 });
+  });
+
+  test('a client votes in its own room, unseen', async () => {
+    const ada = await open('ada', 'red', 0);
+    const client = cluster.connect(gateways, { ticket: 'red', headers: { cookie: 'user=ben' }, logger: {} });
+    await during(client.request(defineRequest('vote'), { round: '', card: 3 }));
+    expect([ada.cards(), ada.sees()]).toEqual([{ ben: 'voted' }, []]);
+    await expect(during(client.subscribe('room:blue'))).rejects.toMatchObject(REFUSED);
+    await expect(during(client.publish('room:red', chat, 'hello'))).rejects.toMatchObject(REFUSED);
+  });
+
+  test('odd names, visitors and uninvited users are refused', async () => {
+    const join = async (user: string, room: string) => during((await addLeaf(user, room)).join());
+    for (const room of ['', 'red/vote/x', 'Red', 'red\n', 'x'.repeat(65)])
+      await expect(join('ada', room)).rejects.toThrow("a room's name needs");
+    await expect(join('', 'red')).rejects.toThrow('please log in');
+    await expect(join('ada', 'private')).rejects.toThrow('please log in');
+    await join('ada', 'x'.repeat(64));
+  });
+});
+
+describe('the files', () => {
+  afterEach(endAll);
+
+  test("the guide prints the example's own code", () => {
+    const blocks = blocksOf('docs/guide/rooms.md').filter(({ file, language }) => file && language === 'js');
+    expect(blocks.map(({ file }) => file)).toEqual([
+      'poker.mjs',
+      'poker-server.mjs',
+      'demo-login.mjs',
+      'poker-page.js',
+    ]);
+    for (const { file, code } of blocks) expect(code).toBe(textOf(`examples/rooms/${file}`));
+  });
+
+  test.each([{ DEMO_LOGIN: '' }, { DEMO_LOGIN: 'unsafe', NODE_ENV: 'production' }])(
+    'the demo login does not start with %o',
+    async (env) => {
+      const server = new Program(process.execPath, [SERVER], env as Record<string, string>);
+      expect(await server.ended).toBe(1);
+      expect(server.printed).toContain('Error: Replace demo-login.mjs with your own login');
+    },
+  );
+
+  test('npm run example serves the page, with a warning', async () => {
+    const [port, folder] = [await freePort(), await mkdtemp(join(tmpdir(), 'isogossip-rooms-'))];
+    const replica = await startReplica(port, folder, [process.execPath, 'examples/run.mjs', 'rooms']);
+    expect(replica.printed).toContain('every visitor can pose as any user');
+    expect(await (await fetch(`http://127.0.0.1:${port}/?room=red`)).text()).toBe(textOf('examples/rooms/poker.html'));
+    expect((await fetch(`http://127.0.0.1:${port}/poker.mjs`)).status).toBe(404);
+    await stopReplica(replica);
+    await rm(folder, { recursive: true });
+  });
+});
