@@ -5,6 +5,8 @@
 
 /** How long a silent sender is remembered, at least. Source: senders stop repeating after 90 s. */
 export const REMEMBER_MS = 180_000;
+/** A longer time between two messages counts as this, because a frozen tab reads old messages when it continues. */
+const PAUSE_MAX_MS = REMEMBER_MS / 6;
 /** Senders remembered for each such period. Source: guess; about 10 MB. */
 const SENDERS_MAX = 100_000;
 /** Skipped ranges remembered for each sender. Beyond it the oldest two merge, which can only cause a needless gap. */
@@ -20,7 +22,9 @@ interface Sender {
 export class Senders {
   #recent = new Map<string, Sender>();
   #older: Map<string, Sender> | undefined;
-  #sinceMs = Number.NEGATIVE_INFINITY;
+  #lastMs = Number.NEGATIVE_INFINITY;
+  /** The age of the current period. */
+  #ageMs = 0;
 
   /** @returns `late` for a message that may be new, and cannot be delivered in order any more. */
   accept(id: string, seq: number, nowMs: number): 'new' | 'repeated' | 'late' {
@@ -36,10 +40,12 @@ export class Senders {
       if (skipped.push([sender.last, seq]) > RANGES_MAX && oldest && next) skipped.splice(0, 2, [oldest[0], next[1]]);
     }
     sender.last = seq;
-    if (nowMs - this.#sinceMs > REMEMBER_MS || this.#recent.size >= SENDERS_MAX) {
+    this.#ageMs += Math.min(nowMs - this.#lastMs, PAUSE_MAX_MS);
+    this.#lastMs = nowMs;
+    if (this.#ageMs > REMEMBER_MS || this.#recent.size >= SENDERS_MAX) {
       this.#older = this.#recent;
       this.#recent = new Map();
-      this.#sinceMs = nowMs;
+      this.#ageMs = 0;
     }
     this.#recent.set(id, sender);
     return 'new';

@@ -27,3 +27,17 @@ test('never takes an undelivered message for a repeat', () => {
     }),
   );
 });
+
+test('remembers a sender across pauses of the subscriber', () => {
+  const senders = new Senders();
+  senders.accept('ada', 1, 0);
+  for (const seq of [1, 2, 3]) senders.accept('ben', seq, seq * 600_000);
+  expect(senders.accept('ada', 1, 1_800_000)).toBe('repeated');
+});
+
+test('forgets a sender that stays silent among others', () => {
+  const senders = new Senders();
+  senders.accept('ada', 1, 0);
+  for (let seq = 1; seq <= 400; seq++) senders.accept('ben', seq, seq * 1000);
+  expect(senders.accept('ada', 1, 400_000)).toBe('new');
+});
