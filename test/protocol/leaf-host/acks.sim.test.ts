@@ -400,6 +400,19 @@ test.each([
   expect([runs, tab.notes]).toEqual([times, ['kept']]);
 });
 
+test('a move after minutes of flapping causes no report', async () => {
+  const { w, b, tab } = await tabWorld();
+  for (let i = 0; i < 25; i++) {
+    tab.device.reset();
+    if (i === 1) void b.cluster.send(tab.id, note, 'once');
+    await w.run(3500);
+  }
+  tab.to = b;
+  tab.device.reset();
+  await w.run(10_000);
+  expect([tab.notes, tab.reports]).toEqual([['once'], []]);
+});
+
 test('a request runs after minutes behind a slow download', async () => {
   const { w, a, tab } = await tabWorld();
   tab.cluster.handle(ask, () => 'yes');
