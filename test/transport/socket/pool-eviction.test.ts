@@ -27,3 +27,16 @@ test('a connection with queued frames is not evicted', async () => {
   while (pool.evict(new Set(['a'])));
   expect(ended).toEqual(['b']);
 });
+
+test('a connection that is opening or writing is not evicted', async () => {
+  const ended: string[] = [];
+  const pool = new Pool(async (address) => {
+    if (address === 'opening') await new Promise(() => {});
+    const end = () => ended.push(address);
+    return { usable: true, quiet: address === 'idle', write: async () => {}, end } as unknown as TcpConnection;
+  });
+  void pool.send('opening', Uint8Array.of(1));
+  for (const address of ['writing', 'idle']) await pool.send(address, Uint8Array.of(1));
+  expect([pool.evict(new Set()), pool.evict(new Set())]).toEqual([true, false]);
+  expect(ended).toEqual(['idle']);
+});
