@@ -77,14 +77,17 @@ describe('with an asynchronous schema', () => {
     expect(heard).toEqual([]);
   });
 
-  test('the number of messages awaiting validation is limited', async () => {
-    const { harness, b, heard, answer, say } = await talking({ limits: { incomingRequestsMax: 20 } });
-    // A few at a time: the network has the same limit.
-    for (let i = 0; i < 30; i += 10) await say(...Array.from({ length: 10 }, (_, at) => i + at));
+  test.each([
+    [20, 1000],
+    [1010, 1010],
+  ])('with a limit of %i requests, %i messages await validation', async (incomingRequestsMax, most) => {
+    const { harness, b, heard, answer, say } = await talking({ limits: { incomingRequestsMax } });
+    // A few at a time: the network has the limit of requests.
+    for (let i = 0; i < most + 10; i += 10) await say(...Array.from({ length: 10 }, (_, at) => i + at));
     expect(b.stats().messagesOverLimit).toBe(10);
-    for (let i = 0; i < 30; i++) answer(i);
+    for (let i = 0; i < most + 10; i++) answer(i);
     await harness.clock.advance(10);
-    expect(heard).toHaveLength(20);
+    expect(heard).toHaveLength(most);
     await say('again');
     answer('again');
     await harness.clock.advance(10);
