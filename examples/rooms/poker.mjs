@@ -38,6 +38,7 @@ export async function openRooms(cluster, ttlMs = 24 * 3600_000) {
     await save(roomOf(from), `vote/${from.user}`, { user: from.user, round: id, card: data.card });
   });
   cluster.handle(claim, async ({ from }) => {
+    if (!cluster.health().ready) throw new RequestError('starting', 'The server is not ready. Please try again.');
     const room = roomOf(from);
     const tabs = cluster.members().filter((tab) => roomOf(tab) === room && ['alive', 'suspect'].includes(tab.state));
     if (tabs.some(({ user }) => user === hostOf(room))) throw new RequestError('taken', 'The host is still here.');

@@ -133,6 +133,23 @@ describe('two replicas', () => {
     await expect(phone.ask('reveal')).rejects.toMatchObject({ code: 'forbidden' });
   });
 
+  test('a replica that is still joining keeps the host', async () => {
+    const ada = await open('ada', 'red', 0);
+    await ada.ask('claim');
+    cluster.partition(cluster.members.slice());
+    const late = await during(cluster.add());
+    late.join((cluster.members[0] as Cluster).self.address as string).catch(() => {});
+    gateways.push(await during(serve(late)));
+    const eve = await addLeaf('eve', 'red', 2);
+    await during(eve.join());
+    const claim = () => during(eve.request(late.id, defineRequest('claim'), null));
+    await expect(claim()).rejects.toMatchObject({ code: 'starting' });
+    cluster.heal();
+    await cluster.advance(60_000);
+    await expect(claim()).rejects.toMatchObject({ code: 'taken' });
+    expect(ada.table().host).toBe('ada');
+  });
+
   test('an unused room expires, and a used one stays', async () => {
     const [red, blue] = [await open('ada', 'red', 0), await open('ada', 'blue', 1)];
     for (const tab of [red, blue]) {
