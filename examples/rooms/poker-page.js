@@ -29,7 +29,7 @@ for (const card of cards) card.onclick = () => ask('vote', { round: table.round,
 function render() {
   const { user: me } = leaf.self;
   const isConnected = leaf.status === 'connected';
-  $('connection').textContent = isConnected ? `Connected as ${me}.` : `Not connected: ${leaf.health().reasons.at(-1)}.`;
+  $('connection').textContent = isConnected ? `Connected as ${me}.` : `Not connected: ${leaf.health().reasons[0]}.`;
   $('login').hidden = isConnected;
   $('game').hidden = !table;
   if (!table) return;

@@ -50,6 +50,8 @@ const WARNINGS_MAX = 10;
 export class Status {
   /** When the first join ended, or when a member without seeds started. Infinite while it is connecting. */
   joinedMs: number;
+  /** At a leaf: the reason that its gateways gave for refusing it, until one admits it. */
+  refusal: string | undefined;
   /** Other full members that are alive or suspect. */
   readonly #others = new Set<MemberId>();
   /** Whether the last of them died without announcing a leave. */
@@ -115,9 +117,11 @@ export class Status {
         this.#warnings.delete(text);
     }
     const why: Record<ClusterStatus, string[]> = {
-      connecting: [this.#rejection ?? `no seed or gateway has responded yet${this.#why && `: ${this.#why}`}`],
+      connecting: [
+        this.refusal ?? this.#rejection ?? `no seed or gateway has responded yet${this.#why && `: ${this.#why}`}`,
+      ],
       connected: [],
-      isolated: ['no other member responds'],
+      isolated: [this.refusal ?? 'no other member responds'],
       leaving: ['this member is leaving'],
       closed: ['this member is closed'],
     };

@@ -181,7 +181,7 @@ test('a leaf explains a silent gateway, and needs no visible members', async () 
   expect(leaf.health()).toMatchObject({
     status: 'connecting',
     ready: false,
-    reasons: expect.arrayContaining([expect.stringMatching(/^no seed or gateway has responded yet: not authorized/)]),
+    reasons: expect.arrayContaining([expect.stringMatching(/^not authorized/)]),
   });
   ticket = 'yes';
   await h.until(() => leaf.status !== 'connecting', 120_000);

@@ -76,7 +76,7 @@ async function visit(user: string, room: string, replica: number): Promise<Page>
   links.set(page, link);
   page.on('pageerror', (error) => pageErrors.push(error));
   await page.goto(`${link.url}?${new URLSearchParams({ room })}`);
-  await shows(page, 'status', 'please log in');
+  await shows(page, 'status', 'Not connected: please log in');
   await photograph(page, 'refused.png');
   await page.getByRole('link', { name: 'Log in' }).click();
   await enter(page, 'Your name', user);
@@ -267,7 +267,7 @@ test('a tab without a login says so, and recovers', async () => {
   links.get(cy)?.setOnline(false);
   await shows(cy, 'status', 'Not connected');
   links.get(cy)?.setOnline(true);
-  await shows(cy, 'status', 'please log in');
+  await shows(cy, 'status', 'Not connected: please log in');
   await photograph(cy, 'expired.png');
 
   expect(await cy.locator('main').isHidden()).toBe(true);

@@ -207,9 +207,13 @@ describe('two replicas', () => {
     closedRooms.add('green');
     await during((gateways[1] as Gateway).disconnect({ user: 'ada' }), 5000);
     expect(ada.table()).toBeUndefined();
+    expect(ada.leaf.health().reasons[0]).toBe('please log in as a user of this room');
     closedRooms.delete('green');
     await cluster.advance(65_000);
     expect(ada.cards()).toEqual({ ada: 5 });
+    cluster.partition(ada.leaf);
+    await cluster.advance(20_000);
+    expect(ada.leaf.health().reasons[0]).toBe('no other member responds');
   });
 
   test('a client votes in its own room, unseen', async () => {
