@@ -26,6 +26,6 @@ test.each<[string, Exposed]>([
 
 test('warns once for each name that ends in a star', async () => {
   const rooms = [{ store: 'room:*' }, { store: 'room:*', write: true }, { locks: 'room:*' }];
-  const warnings = await warningsOf(...rooms, { store: '*' }, { store: 'a*b' }, { store: 'plain' });
+  const warnings = await warningsOf(...rooms, { store: '*' }, { store: 'a*b' }, { store: 'plain' }, defineMessage(200));
   expect(warnings.map((text) => /"(.*)"/.exec(text)?.[1])).toEqual(['room:*', '*']);
 });

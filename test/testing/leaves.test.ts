@@ -41,7 +41,8 @@ test('a leaf takes member options, a ticket and headers', async () => {
 });
 
 test('a leaf inherits clusterName and codec, unless it has its own', async () => {
-  const { server, open } = await start(1, { clusterName: 'shop', codec: json(), tags: ['api'] });
+  const { server, open, add } = await start(1, { clusterName: 'shop', codec: json(), tags: ['api'] });
+  await add({ codec: json() });
   const leaf = await open();
   expect(await leaf.request(server.id, double, 21)).toBe(42);
   expect(leaf.shell.options).toMatchObject({ clusterName: 'shop', codec: server.shell.options.codec, tags: [] });
