@@ -188,6 +188,20 @@ describe('two replicas', () => {
     expect([ada.sees(), ada.heard, ben.heard]).toEqual([[ben.leaf.id], [], ['hello']]);
   });
 
+  test('the store stays hidden if a gateway exposes it', async () => {
+    const careless = await during(cluster.add());
+    await during(openRooms(careless, TTL_MS));
+    gateways.push(await createGateway(careless, { url: 'ws://localhost/', expose: [{ store: 'rooms' }] }));
+    const [ada, eve] = [await open('ada', 'red', 0), await addLeaf('eve', 'red', 2)];
+    await during(eve.join());
+    const store = await during(createStore(eve, { name: 'rooms' }), 10_000);
+    await ada.ask('claim');
+    await ada.vote(5);
+    store.set('room:red/host', 'eve').catch(() => {});
+    await cluster.advance(30_000);
+    expect([store.get('room:red/vote/ada'), ada.table().host]).toEqual([undefined, 'ada']);
+  });
+
   test('broadcasts do not follow a tab into another room', async () => {
     let room = 'red';
     const [ada, ben] = [await open('ada', 'red', 0, () => room), await open('ben', 'blue', 1)];
