@@ -14,7 +14,7 @@ setInterval(() => {
   before = process.cpuUsage();
   const cpuUs = (user + system) / (10 * messagesPerSecond);
   console.log({ cpuUs, rateAtHalfCore: 500_000 / cpuUs });
-}, 10_000).unref();
+}, 10_000);
 \`\`\`
 
 Ignore the first 12,000 messages, during which Node compiles the code. Then plan for half a core in each server process. For example, if the busiest server takes 1,000 µs for a message, plan for 500 messages per second in the cluster. Busy servers batch their work, so repeat the test at that rate. Without an application, \`npm run bench -- --only chat\` prints the µs of a chat message, summed over two servers, so halve it.
