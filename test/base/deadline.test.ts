@@ -54,3 +54,13 @@ test('ends a sleep when it is woken', async () => {
   settle(7);
   expect(await outcomes()).toEqual([undefined, 7]);
 });
+
+test('a deadline in the past sets no negative timer', () => {
+  const delays: number[] = [];
+  const schedule = (ms: number) => {
+    delays.push(ms);
+    return () => {};
+  };
+  void sleep({ schedule }, -4, {});
+  expect(delays).toEqual([0]);
+});
