@@ -118,7 +118,7 @@ test('invalid options are rejected by name', () => {
 });
 
 test('each refusal has its status', async () => {
-  const { transport, host } = await member({ bearerToken: 'secret' }, { frameBytesMax: 100, incomingRequestsMax: 1 });
+  const { transport, host } = await member({ bearerToken: 'secret' }, { frameBytesMax: 100 });
   const auth = { authorization: 'Bearer secret' };
   const status = async (request: Request) => (await transport.handler(request)).status;
   const frame = new Uint8Array(10);
@@ -151,19 +151,27 @@ test('each refusal has its status', async () => {
   assert.equal(answered.headers.get('content-type'), 'application/octet-stream');
   assert.deepEqual(new Uint8Array(await answered.arrayBuffer()), new Uint8Array([1, 2, 3]));
 
-  let release = () => {};
-  host.answer = () =>
-    new Promise((resolve) => {
-      release = () => resolve(undefined);
-    });
-  const first = status(post(frame, auth));
-  await host.frames(4);
-  assert.equal(await status(post(frame, auth)), 503);
-  assert.equal(host.counts.get('busy'), 1);
-  release();
-  assert.equal(await first, 204);
   await transport.close();
   assert.equal(await status(post(frame, auth)), 503);
+});
+
+test.each([
+  [1, 64],
+  [100, 100],
+])('with a limit of %i requests, it takes %i POSTs at once', async (incomingRequestsMax, most) => {
+  const { transport, host } = await member({}, { incomingRequestsMax });
+  const status = async () => (await transport.handler(post(new Uint8Array(10)))).status;
+  let release = () => {};
+  const held = new Promise<undefined>((resolve) => {
+    release = () => resolve(undefined);
+  });
+  host.answer = () => held;
+  const taken = Array.from({ length: most }, status);
+  assert.equal(await status(), 503);
+  assert.equal(host.counts.get('busy'), 1);
+  release();
+  assert.deepEqual(new Set(await Promise.all(taken)), new Set([204]));
+  assert.equal(await status(), 204);
 });
 
 test('rejects pages of other sites, also with DNS rebinding', async () => {
