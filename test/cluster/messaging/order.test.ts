@@ -85,13 +85,28 @@ describe('with an asynchronous schema', () => {
     // A few at a time: the network has the limit of requests.
     for (let i = 0; i < most + 10; i += 10) await say(...Array.from({ length: 10 }, (_, at) => i + at));
     expect(b.stats().messagesOverLimit).toBe(10);
-    for (let i = 0; i < most + 10; i++) answer(i);
-    await harness.clock.advance(10);
+    for (let i = 0; i < most + 10; i++) {
+      answer(i);
+      if (i % 10 === 9) await harness.clock.advance(1);
+    }
     expect(heard).toHaveLength(most);
     await say('again');
     answer('again');
     await harness.clock.advance(10);
     expect(heard.at(-1)).toBe('checked again');
+  });
+
+  test('a lowered limit bounds the validations that run at once', async () => {
+    const { harness, heard, stop, answer, open, say } = await talking({ limits: { incomingRequestsMax: 2 } });
+    for (const one of [1, 2, 3, 4, 5]) await say(one);
+    expect([...open.keys()]).toEqual([1, 2]);
+    answer(1);
+    await harness.clock.advance(10);
+    expect([heard, [...open.keys()]]).toEqual([['checked 1'], [1, 2, 3]]);
+    stop();
+    answer(2);
+    await harness.clock.advance(10);
+    expect([...open.keys()]).toEqual([1, 2, 3]);
   });
 
   test('a failing handler is reported like any other', async () => {
