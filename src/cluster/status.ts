@@ -50,7 +50,7 @@ const WARNINGS_MAX = 10;
 export class Status {
   /** When the first join ended, or when a member without seeds started. Infinite while it is connecting. */
   joinedMs: number;
-  /** At a leaf: the reason that its gateways gave for refusing it, until one admits it. */
+  /** At a leaf: why its gateways refused it, if that is how its latest attempt ended. */
   refusal: string | undefined;
   /** Other full members that are alive or suspect. */
   readonly #others = new Set<MemberId>();

@@ -222,6 +222,12 @@ describe('two replicas', () => {
     await during((gateways[1] as Gateway).disconnect({ user: 'ada' }), 5000);
     expect(ada.table()).toBeUndefined();
     expect(ada.leaf.health().reasons[0]).toBe('please log in as a user of this room');
+    cluster.partition(ada.leaf);
+    await cluster.advance(90_000);
+    expect(ada.leaf.health().reasons[0]).toBe('no other member responds');
+    cluster.heal();
+    await cluster.advance(65_000);
+    expect(ada.leaf.health().reasons[0]).toBe('please log in as a user of this room');
     closedRooms.delete('green');
     await cluster.advance(65_000);
     expect(ada.cards()).toEqual({ ada: 5 });
