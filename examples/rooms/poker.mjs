@@ -29,13 +29,16 @@ export async function openRooms(cluster, ttlMs = 24 * 3600_000) {
   const store = await createStore(cluster, { name: 'rooms', durable: true, serverOnly: true });
   const save = (room, key, value) => store.set(`${room}/${key}`, value, { ttlMs });
   const hostOf = (room) => store.get(`${room}/host`);
-  const roundOf = (room) => Object.assign({ id: '', shown: false }, store.get(`${room}/round`));
+  const roundOf = (room) =>
+    Object.assign({ id: store.get(`${room}/played`) ?? '', shown: false }, store.get(`${room}/round`));
 
   cluster.handle(vote, async ({ data, from }) => {
-    const { id, shown } = roundOf(roomOf(from));
+    const room = roomOf(from);
+    const { id, shown } = roundOf(room);
     if (![1, 2, 3, 5, 8, 13].includes(data?.card)) throw new RequestError('invalid', 'There is no such card.');
     if (shown || data.round !== id) throw new RequestError('closed', 'That round is over.');
-    await save(roomOf(from), `vote/${from.user}`, { user: from.user, round: id, card: data.card });
+    const cast = { user: from.user, round: id, card: data.card };
+    await Promise.all([save(room, `vote/${from.user}`, cast), save(room, 'played', id)]);
   });
   cluster.handle(claim, async ({ from }) => {
     if (!cluster.health().ready) throw new RequestError('starting', 'The server is not ready. Please try again.');

@@ -166,7 +166,21 @@ describe('two replicas', () => {
     expect(blue.table()).toMatchObject({ host: 'ada', votes: [['ada', 8]] });
 
     const store = await openStore();
-    expect(store.keys().sort()).toEqual(['room:blue/host', 'room:blue/round', 'room:blue/vote/ada']);
+    expect(store.keys().sort()).toEqual(['host', 'played', 'round', 'vote/ada'].map((key) => `room:blue/${key}`));
+  });
+
+  test('a fresh vote outlives the start of its round', async () => {
+    const [ada, ben] = [await open('ada', 'red', 0), await open('ben', 'red', 1)];
+    await ada.ask('claim');
+    await ada.ask('next');
+    await cluster.advance(TTL_MS - 10_000);
+    await ben.vote(8);
+    await cluster.advance(60_000);
+    expect(ada.cards()).toEqual({ ben: 'voted' });
+    await ada.vote(3);
+    await ada.ask('claim');
+    await ada.ask('reveal');
+    expect(ada.cards()).toEqual({ ada: 3, ben: 8 });
   });
 
   test('rooms share nothing, even those of one user', async () => {
