@@ -10,11 +10,12 @@ function log(text) {
 }
 
 const typed = new URLSearchParams(location.search).get('room') || 'lobby';
-const name = typed.trim().toLowerCase().replace(/\s+/g, '-');
+const name = typed.trim().toLowerCase().normalize().replace(/\s+/g, '-');
 const room = `room:${name}`;
 $('room').value = name;
 $('login').search = location.search;
-const leaf = await createCluster({ transport: webSocketTransport({ gateways: '/gossip', ticket: () => name }) });
+const ticket = () => name.slice(0, 200); // a huge ticket would not reach the server, which explains its rule
+const leaf = await createCluster({ transport: webSocketTransport({ gateways: '/gossip', ticket }) });
 const tabs = () => leaf.members().filter(({ via, state }) => via && ['alive', 'suspect'].includes(state));
 let table;
 

@@ -12,7 +12,7 @@ const roomOf = ({ tags }) => tags.find((tag) => tag.startsWith('room:'));
 export const accessRules = (checkLogin) => ({
   async authorize(request) {
     const name = request.ticket;
-    if (!/^[a-z0-9-]{1,64}$/.test(name)) return "a room's name needs 1 to 64 of a-z, 0-9 and -";
+    if (!/^[\p{L}\p{M}\p{N}-]{1,60}$/u.test(name)) return "a room's name needs 1 to 60 letters, digits or hyphens";
     const login = await checkLogin(request, name);
     return login?.user ? { ...login, tags: [`room:${name}`] } : 'please log in as a user of this room';
   },

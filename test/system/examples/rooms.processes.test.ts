@@ -261,11 +261,15 @@ describe('two replicas', () => {
 
   test('odd names, visitors and uninvited users are refused', async () => {
     const join = async (user: string, room: string) => during((await addLeaf(user, room)).join());
-    for (const room of ['', 'red/vote/x', 'Red', 'red\n', 'x'.repeat(65)])
+    for (const room of ['', 'red/vote/x', 'red team', 'red\n', 'x'.repeat(61)])
       await expect(join('ada', room)).rejects.toThrow("a room's name needs");
     await expect(join('', 'red')).rejects.toThrow('please log in');
     await expect(join('ada', 'private')).rejects.toThrow('please log in');
-    await join('ada', 'x'.repeat(64));
+    for (const room of ['café', 'हिन्दी', '𠮷'.repeat(60)]) {
+      const ada = await open('ada', room, 0);
+      await ada.vote(5);
+      expect(ada.cards()).toEqual({ ada: 5 });
+    }
   });
 });
 
