@@ -41,3 +41,9 @@ test('forgets a sender that stays silent among others', () => {
   for (let seq = 1; seq <= 400; seq++) senders.accept('ben', seq, seq * 1000);
   expect(senders.accept('ada', 1, 400_000)).toBe('new');
 });
+
+test('forgets the oldest senders in a flood of new ones', () => {
+  const senders = new Senders();
+  for (let id = 0; id <= 200_000; id++) senders.accept(`${id}`, 1, 0);
+  expect([senders.accept('100000', 1, 0), senders.accept('0', 1, 0)]).toEqual(['repeated', 'new']);
+});

@@ -401,7 +401,7 @@ test.each([
 });
 
 test('a move after minutes of flapping causes no report', async () => {
-  const { w, b, tab } = await tabWorld();
+  const { w, a, b, tab } = await tabWorld();
   for (let i = 0; i < 25; i++) {
     tab.device.reset();
     if (i === 1) void b.cluster.send(tab.id, note, 'once');
@@ -411,6 +411,36 @@ test('a move after minutes of flapping causes no report', async () => {
   tab.device.reset();
   await w.run(10_000);
   expect([tab.notes, tab.reports]).toEqual([['once'], []]);
+  expect(a.cluster.stats().leafMessagesRepeated).toBeLessThanOrEqual(2);
+});
+
+test('a short return acks a message that has expired', async () => {
+  const { w, b, tab } = await tabWorld();
+  void b.cluster.send(tab.id, note, 'once');
+  while (tab.notes.length === 0) await w.run(1);
+  tab.device.reset();
+  await tab.device.sleep(70_000);
+  while (tab.awayMs === 0) await w.run(10);
+  await w.run(2000);
+  tab.to = b;
+  tab.device.reset();
+  await w.run(10_000);
+  expect([tab.notes, tab.reports]).toEqual([['once'], []]);
+});
+
+test.each(['moves', 'loses a welcome'])('a living tab with metadata reports nothing when it %s', async (what) => {
+  const { w, b, tab } = await tabWorld({}, { resumeMs: 1000 });
+  tab.cluster.setMetadata({ room: 'red' });
+  await w.run(6000);
+  if (what === 'moves') tab.to = b;
+  tab.device.reset();
+  await tab.device.sleep(3000);
+  if (what === 'loses a welcome') {
+    while (tab.to.cluster.member(tab.id)?.state !== 'alive') await w.run(1);
+    tab.device.reset();
+  }
+  await w.run(10_000);
+  expect([tab.awayMs > 3000, tab.reports]).toEqual([true, []]);
 });
 
 test('a request runs after minutes behind a slow download', async () => {
