@@ -1,7 +1,8 @@
 import { defineMessage, defineRequest, RequestError } from 'isogossip';
 import { createStore } from 'isogossip/store';
 
-const [vote, claim, reveal, next] = ['vote', 'claim', 'reveal', 'next'].map((name) => defineRequest(name));
+const [vote, claim] = [defineRequest('vote'), defineRequest('claim')];
+const [reveal, next] = [defineRequest('reveal'), defineRequest('next')];
 const toTabs = [
   { message: defineMessage('chat'), broadcast: true },
   { request: defineRequest('nudge'), direct: true },

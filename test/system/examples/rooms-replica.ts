@@ -5,7 +5,7 @@ import { Program } from '../../support/io/program.js';
 export const SERVER = 'examples/rooms/poker-server.mjs';
 
 /** The variables of replicas that share a folder as their backend. */
-export const settingsOf = (folder: string) => ({
+const settingsOf = (folder: string) => ({
   DEMO_LOGIN: 'unsafe',
   ISOGOSSIP_BACKEND: `file:${folder}`,
   ISOGOSSIP_KEY: '5a'.repeat(32),

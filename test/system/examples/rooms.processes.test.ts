@@ -29,7 +29,7 @@ describe('two replicas', () => {
   const closedRooms = new Set(['private']);
 
   const checkLogin = ({ cookie }: Parameters<Authorize>[0], room: string) =>
-    closedRooms.has(room) ? 'not invited' : { user: cookie('user') };
+    closedRooms.has(room) ? 'not invited' : { user: cookie?.('user') };
   const serve = async (member: Cluster) =>
     createGateway(member, {
       ...accessRules(checkLogin),
