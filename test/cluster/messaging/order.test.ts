@@ -109,6 +109,14 @@ describe('with an asynchronous schema', () => {
     expect([...open.keys()]).toEqual([1, 2, 3]);
   });
 
+  test('a lowered limit delays no check of a direct message', async () => {
+    const { harness, a, b, open, say } = await talking({ limits: { incomingRequestsMax: 1 } });
+    await say(1);
+    void a.send(b.id, defineMessage(129), 2);
+    await harness.clock.advance(50);
+    expect([...open.keys()]).toEqual([1, 2]);
+  });
+
   test('a failing handler is reported like any other', async () => {
     const { harness, a, b, heard } = await talking();
     const schema: Schema = { '~standard': { version: 1, vendor: 'x', validate: async (value) => ({ value }) } };
