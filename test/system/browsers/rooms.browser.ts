@@ -102,13 +102,28 @@ test('names as people type them lead to one room', async () => {
   blue = await visit('Ada', 'red', 1);
   for (const page of [ada, ben]) await lists(page, 'Ada: no vote', 'Ben: no vote');
   await lists(blue, 'Ada: no vote');
-  await Promise.all([blue.waitForEvent('load'), enter(blue, 'Room', 'Cafe\u0301')]);
-  await lists(blue, 'Ada: no vote');
-  expect(await blue.getByLabel('Room').inputValue()).toBe('caf\u00e9');
+  for (const [typed, name] of [
+    ['Cafe\u0301', 'caf\u00e9'],
+    ['ﾁｰﾑ１', 'チーム1'],
+    ['\u200fred\ufe0f', 'red'],
+    ['İzmir', 'izmir'],
+  ] as const) {
+    await Promise.all([blue.waitForEvent('load'), enter(blue, 'Room', typed)]);
+    await lists(blue, 'Ada: no vote');
+    expect(await blue.getByLabel('Room').inputValue()).toBe(name);
+  }
 });
 
 test('odd room names are refused with the rule', async () => {
-  for (const room of ['red-team/vote/x', 'x'.repeat(61), 'x'.repeat(12_000), MARKUP, ' ']) {
+  for (const room of [
+    'red-team/vote/x',
+    'x'.repeat(61),
+    'x'.repeat(12_000),
+    `x${'𠮷'.repeat(150)}`,
+    MARKUP,
+    ' ',
+    '\u3164',
+  ]) {
     await Promise.all([blue.waitForEvent('load'), enter(blue, 'Room', room)]);
     await shows(blue, 'status', "a room's name needs 1 to 60");
     expect(await blue.locator('main').isHidden()).toBe(true);
