@@ -31,8 +31,8 @@ export interface Limits {
   pendingRequestsMax: number;
   /**
    * Requests that the application's handlers process at the same time (up to 256 MiB in all). It
-   * also limits the broadcasts that the schema of one handler checks at the same time, and the
-   * messages that wait for it (at least 1,000, and up to 64 MiB). Default: 1,000.
+   * also limits the messages that wait for the schema of one handler (up to 64 MiB). Default:
+   * 1,000.
    */
   incomingRequestsMax: number;
   /** The encoded size of one member's metadata. Default: 64 KiB. */

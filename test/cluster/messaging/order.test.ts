@@ -77,44 +77,18 @@ describe('with an asynchronous schema', () => {
     expect(heard).toEqual([]);
   });
 
-  test.each([
-    [20, 1000],
-    [1010, 1010],
-  ])('with a limit of %i requests, %i messages await validation', async (incomingRequestsMax, most) => {
-    const { harness, b, heard, answer, say } = await talking({ limits: { incomingRequestsMax } });
-    // A few at a time: the network has the limit of requests.
-    for (let i = 0; i < most + 10; i += 10) await say(...Array.from({ length: 10 }, (_, at) => i + at));
+  test('the number of messages awaiting validation is limited', async () => {
+    const { harness, b, heard, answer, say } = await talking({ limits: { incomingRequestsMax: 20 } });
+    // A few at a time: the network has the same limit.
+    for (let i = 0; i < 30; i += 10) await say(...Array.from({ length: 10 }, (_, at) => i + at));
     expect(b.stats().messagesOverLimit).toBe(10);
-    for (let i = 0; i < most + 10; i++) {
-      answer(i);
-      if (i % 10 === 9) await harness.clock.advance(1);
-    }
-    expect(heard).toHaveLength(most);
+    for (let i = 0; i < 30; i++) answer(i);
+    await harness.clock.advance(10);
+    expect(heard).toHaveLength(20);
     await say('again');
     answer('again');
     await harness.clock.advance(10);
     expect(heard.at(-1)).toBe('checked again');
-  });
-
-  test('a lowered limit bounds the validations that run at once', async () => {
-    const { harness, heard, stop, answer, open, say } = await talking({ limits: { incomingRequestsMax: 2 } });
-    for (const one of [1, 2, 3, 4, 5]) await say(one);
-    expect([...open.keys()]).toEqual([1, 2]);
-    answer(1);
-    await harness.clock.advance(10);
-    expect([heard, [...open.keys()]]).toEqual([['checked 1'], [1, 2, 3]]);
-    stop();
-    answer(2);
-    await harness.clock.advance(10);
-    expect([...open.keys()]).toEqual([1, 2, 3]);
-  });
-
-  test('a lowered limit delays no check of a direct message', async () => {
-    const { harness, a, b, open, say } = await talking({ limits: { incomingRequestsMax: 1 } });
-    await say(1);
-    void a.send(b.id, defineMessage(129), 2);
-    await harness.clock.advance(50);
-    expect([...open.keys()]).toEqual([1, 2]);
   });
 
   test('a failing handler is reported like any other', async () => {
