@@ -66,7 +66,8 @@ describe.each(KINDS)('a %s', (kind) => {
     const { device, room, seen, clock } = await start();
     const own = record(room);
     void room.publish(chat, 'first');
-    await clock.advance(10_000);
+    // The gateway sends a position every 10 s, and the tab needs one from after its message.
+    await clock.advance(15_000);
     device.silence();
     const sent = outcomeOf(room.publish(chat, 'expired'));
     await device.sleep(170_000);
