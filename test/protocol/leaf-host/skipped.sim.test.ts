@@ -7,8 +7,11 @@ import { seeded } from '../../support/sim/seeded.js';
 
 const test = seeded();
 
-/** The leaf has moved to gateway 1, which started after the senders. */
-function start(seed: number, options: Parameters<typeof world>[2] = {}) {
+/**
+ * The leaf has moved to gateway 1, which started after the senders.
+ * @param isEarly - the sender `early` joins right after the gateway. The move takes a random time, so it must precede that.
+ */
+function start(seed: number, options: Parameters<typeof world>[2] = {}, isEarly = false) {
   const { sim, leaves } = world(seed, { members: 3 }, options);
   const [leaf = 0] = leaves;
   const senders = [sim.addMember(), sim.addMember()];
@@ -20,6 +23,8 @@ function start(seed: number, options: Parameters<typeof world>[2] = {}) {
   sim.restart(1);
   sim.join(1, 0);
   sim.run(500);
+  const early = senders[0] as number;
+  if (isEarly) sim.join(early, 1);
   sim.handOver(0);
   until(sim, () => sim.gatewayOf(leaf) === 1, 5000);
   const core = sim.at(1).core as Core;
@@ -36,7 +41,7 @@ function start(seed: number, options: Parameters<typeof world>[2] = {}) {
     sim.run(2000);
     return sim.losses.filter(({ at, kind }) => at === leaf && kind === 'gap').length;
   };
-  return { sim, leaf, core, addSender, learn, skippedId: core.broadcasts.sinceId - 1n };
+  return { sim, leaf, core, early, addSender, learn, skippedId: core.broadcasts.sinceId - 1n };
 }
 
 test('reports each later head from before the join', 1, (seed) => {
@@ -47,9 +52,8 @@ test('reports each later head from before the join', 1, (seed) => {
 });
 
 test('ignores a sender that was present since the join', 1, (seed) => {
-  const { sim, addSender, learn, skippedId } = start(seed);
-  const sender = addSender(100);
-  sim.run(6000);
+  const { sim, early: sender, learn, skippedId } = start(seed, {}, true);
+  sim.run(7000);
   expect(learn(sender, skippedId)).toBe(0);
 });
 
@@ -123,8 +127,8 @@ test('ignores senders that came with a late table', 3, (seed) => {
 });
 
 test('reports a sender that was suspect after the join', 1, (seed) => {
-  const { sim, core, addSender, learn, skippedId } = start(seed);
-  const sender = addSender(100);
+  const { sim, core, early: sender, learn, skippedId } = start(seed, {}, true);
+  sim.run(1000);
   sim.suspend(sender, 8000);
   sim.run(15_000);
   expect(core.members.get(sim.id(sender))?.state).toBe('alive');
@@ -148,16 +152,16 @@ test('ignores a sender that is a leaf', 1, (seed) => {
   expect(learn(sender, skippedId)).toBe(0);
 });
 
-for (const afterMs of [100, 6000]) {
-  test(`a leaf's head counts only from a server that was away: ${afterMs} ms`, 1, (seed) => {
-    const { sim, leaf, core, addSender, skippedId } = start(seed);
-    const from = sim.id(addSender(afterMs));
+for (const wasAway of [false, true]) {
+  test(`a leaf's head counts only from a server that was away: ${wasAway}`, 1, (seed) => {
+    const { sim, leaf, core, early, addSender, skippedId } = start(seed, {}, !wasAway);
+    const from = sim.id(wasAway ? addSender(6000) : early);
     const sender = sim.addLeaf({ gateways: [1] });
     sim.run(6000);
     sim.inject(1, { type: 'ihave', from, messages: [{ origin: sim.id(sender), messageId: skippedId, hops: 255 }] });
     sim.run(1000);
     expect(core.members.get(from)?.state).toBe('alive');
-    expect(sim.losses.map(({ at, member }) => [at, member])).toEqual(afterMs > 100 ? [[leaf, undefined]] : []);
+    expect(sim.losses.map(({ at, member }) => [at, member])).toEqual(wasAway ? [[leaf, undefined]] : []);
   });
 }
 
