@@ -12,4 +12,5 @@ for (let sent = 1; sent <= 21; sent++) {
   growth.push(process.memoryUsage().external - before);
 }
 await transport.close();
-console.log(growth.sort((a, b) => a - b)[10]);
+// Deno colours a number if FORCE_COLOR is set, even to 0.
+console.log(String(growth.sort((a, b) => a - b)[10]));
