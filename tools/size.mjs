@@ -25,7 +25,7 @@ const LEAF_IMPORTS = {
 
 /** What each page imports from each subpath, and its limit, gzipped and with its libraries. */
 const PAGES = [
-  { name: 'client', imports: CLIENT_IMPORTS, bytesMax: 26_000 },
+  { name: 'client', imports: CLIENT_IMPORTS, bytesMax: 25_500 },
   { name: 'leaf', imports: LEAF_IMPORTS, bytesMax: 50_500 },
   { name: 'leaf with channels', imports: { ...LEAF_IMPORTS, './channels': 'createChannels' }, bytesMax: 63_500 },
   { name: 'leaf with a store', imports: { ...LEAF_IMPORTS, './store': 'createStore' }, bytesMax: 86_000 },
