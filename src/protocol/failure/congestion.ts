@@ -35,15 +35,6 @@ export class Congestion {
     }
   }
 
-  /**
-   * Records that a suspect has refuted. If its path is congested, it stays so: the member still misses probes, and we
-   * may have sent nothing that it could acknowledge late. Source: simulation, 20 peers at 128 kbit/s; no false death in
-   * 1,000 runs, or 4 in 300 without this.
-   */
-  refuted(id: MemberId): void {
-    if (this.#recent(this.#slow).has(id)) this.late(id, this.context.nowMs);
-  }
-
   /** The factor for the timeouts of connections to a member: 1 unless the path is congested. */
   stretch(id: MemberId): number {
     const slow = this.#slow;

@@ -11,7 +11,6 @@ import type { Context, MemberLookup } from '../context.js';
 import { log } from '../log.js';
 import type { Members } from '../membership/members.js';
 import type { MemberRow } from '../membership/row.js';
-import type { Congestion } from './congestion.js';
 import type { LocalHealth } from './local-health.js';
 import type { Pings } from './pings.js';
 
@@ -29,7 +28,7 @@ const UNPROVEN_MS_MAX = 90_000;
 interface SuspicionContext extends Context {
   readonly health: LocalHealth;
   readonly pings: Pings;
-  readonly paths: { readonly congestion: Pick<Congestion, 'refuted' | 'stretch'> };
+  readonly paths: { readonly congestion: { stretch(id: MemberId): number } };
   readonly prober: { probeNow(row: MemberRow, evidence: 'closed'): void };
   readonly updates: { addState(row: MemberRow, by: MemberId): void };
   readonly members: MemberLookup & Pick<Members, 'hasAlivePeer' | 'mergeState'>;
@@ -141,8 +140,7 @@ export class SuspicionTable {
 
   /** Starts, restarts or ends a member's suspicion after its state or incarnation has changed. */
   stateChanged(row: MemberRow, by: MemberId): void {
-    const wasSuspect = this.#running.delete(row.id);
-    if (wasSuspect && row.state === 'alive') this.context.paths.congestion.refuted(row.id);
+    this.#running.delete(row.id);
     if (row.state !== 'suspect') return;
     // Only its gateway monitors a leaf, so no member can confirm. The leaf gets a fixed time to reach another gateway.
     const minMs = row.via ? this.#leafMs : this.#shortestMs;

@@ -23,24 +23,6 @@ test('only repeated late acks stretch timeouts, for a while', () => {
   expect(stretches()).toEqual([1, 1]);
 });
 
-test('a refutation prolongs congestion, but never starts it', () => {
-  const context = fakeContext([], {});
-  const congestion = new Congestion(context);
-  const stretches = () => [1, 2].map((n) => congestion.stretch(idOf(n)));
-  context.pass(5000);
-  for (const n of [1, 2]) congestion.late(idOf(n), 0);
-  context.pass(2000);
-  congestion.late(idOf(1), 5000);
-  for (let turn = 0; turn < 3; turn++) {
-    context.pass(10_000);
-    for (const n of [1, 2]) congestion.refuted(idOf(n));
-    expect(stretches()).toEqual([5, 1]);
-  }
-  context.pass(18_000);
-  congestion.refuted(idOf(1));
-  expect(stretches()).toEqual([1, 1]);
-});
-
 test.each([
   { late: [], expected: { incidents: ['large-packets-lost'], tests: 3, path: 'lost' } },
   { late: [2], expected: { incidents: ['large-packets-lost'], tests: 3, path: 'lost' } },
