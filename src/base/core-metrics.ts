@@ -220,7 +220,7 @@ export const CORE_METRICS = {
   v1BroadcastsSent: count('message', 'Broadcasts sent to Go members'),
   v1BroadcastsTooOld: count(
     'message',
-    'Broadcasts from Go members dropped because they are too old to check for duplicates',
+    'Broadcasts not sent to a Go member because they are too old for it to check for duplicates',
   ),
   v1FramesRefused: count(
     'frame',

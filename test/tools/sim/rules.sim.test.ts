@@ -419,6 +419,19 @@ describe('plans that once broke a rule', () => {
     expect(runPlan(plan).violations).toEqual([]);
   });
 
+  test('soak 372744091: a returning member repeats nothing to Go peers', () => {
+    const plan: Plan = {
+      ...{ scenario: 'soak', seed: 372744091, members: 8, gateways: 0, leaves: 0, v1: 3 },
+      ...{ preset: 'wan', start: 'connected', network: {}, durationMs: 85_974 },
+      steps: [
+        { atMs: 51_969, forMs: 42_352, do: 'proxy', member: 3 },
+        { atMs: 82_647, forMs: 706, do: 'broadcast', member: 3, bytes: 1000, times: 10, everyMs: 304, reliable: true },
+        { atMs: 85_974, forMs: 43_282, do: 'partition', members: [0, 2, 4] },
+      ],
+    };
+    expect(runPlan(plan).violations).toEqual([]);
+  });
+
   test('soak 910: a leaf skips a paused gateway before it times out', () => {
     const plan: Plan = {
       ...{ scenario: 'soak', seed: 910, members: 2, gateways: 2, leaves: 1, v1: 0, preset: 'lan', start: 'connected' },
