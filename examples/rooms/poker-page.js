@@ -10,8 +10,8 @@ function log(text) {
 }
 
 const typed = new URLSearchParams(location.search).get('room') || 'lobby';
-const visible = typed.replace(/\p{DI}/gu, '').replaceAll('İ', 'i'); // pasted names may hide characters
-const name = visible.normalize('NFKC').trim().toLowerCase().normalize().replace(/\s+/g, '-');
+const visible = typed.replace(/\p{DI}/gu, '').normalize('NFKC'); // pasted names may hide characters
+const name = visible.replaceAll('İ', 'i').trim().toLowerCase().normalize().replace(/\s+/g, '-');
 const room = `room:${name}`;
 $('room').value = name;
 $('login').search = location.search;

@@ -107,6 +107,7 @@ test('names as people type them lead to one room', async () => {
     ['ﾁｰﾑ１', 'チーム1'],
     ['\u200fred\ufe0f', 'red'],
     ['İzmir', 'izmir'],
+    ['I\u0307zmit', 'izmit'],
   ] as const) {
     await Promise.all([blue.waitForEvent('load'), enter(blue, 'Room', typed)]);
     await lists(blue, 'Ada: no vote');
