@@ -220,7 +220,7 @@ export const CORE_METRICS = {
   v1BroadcastsSent: count('message', 'Broadcasts sent to Go members'),
   v1BroadcastsTooOld: count(
     'message',
-    'Broadcasts not sent to a Go member because they are too old for it to check for duplicates',
+    'Broadcasts that this member does not forward because they are too old for Go members to check for duplicates',
   ),
   v1FramesRefused: count(
     'frame',

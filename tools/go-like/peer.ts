@@ -46,7 +46,8 @@ const SUSPECT_RETRY_MS = 1000;
 const DEAD_MS = 15_000;
 const DEAD_RETRY_MS = 30_000;
 const DEAD_RETRY_FOR_MS = 600_000;
-const HISTORY_MS = 30_000;
+/** How long a peer remembers a message id, to drop further copies. */
+export const HISTORY_MS = 30_000;
 const CLEANUP_MS = 20_000;
 const LEAVING_MS = 30_000;
 const RECOVERY_MS = 30_000;

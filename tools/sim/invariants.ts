@@ -6,7 +6,9 @@
 import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { outranks } from '../../src/protocol/membership/row.js';
 import type { MemberState } from '../../src/wire/packet.js';
+import { HISTORY_MS } from '../go-like/peer.js';
 import type { Bounds } from './bounds.js';
+import { V1_FROM } from './plan.js';
 
 /** The rules. */
 export const RULES = {
@@ -225,8 +227,10 @@ export class Checker {
     }
     this.#look('delivered-twice');
     const before = message.got.get(to);
-    // A restarted process may receive a message again.
-    if (before !== undefined && before >= this.facts.upSinceMs(to)) {
+    // A restarted process may receive a message again. So may a Go peer that has forgotten its id: it acknowledges
+    // nothing, so after a partition no member can know what it lacks.
+    const forgetsMs = to >= V1_FROM ? HISTORY_MS : Number.POSITIVE_INFINITY;
+    if (before !== undefined && before >= this.facts.upSinceMs(to) && atMs - before < forgetsMs) {
       this.#break('delivered-twice', `${to} got ${n} of ${from} at ${Math.round(before)} ms and again`, [to, from]);
     }
     message.got.set(to, atMs);

@@ -40,11 +40,7 @@ export class Relay {
     const isOurs = ({ id }: MemberRow) => (origin?.via ? origin.via === context.self.id : peers.forwardsTo(id));
     const lacksIt = ({ id, address }: MemberRow) => id !== message.origin && address !== from;
     const isFor = ({ tags }: MemberRow) => tag === '' || tags.includes(tag);
-    const ours = peers.active().filter((row) => lacksIt(row) && isFor(row) && isOurs(row));
-    // After a partition, missed broadcasts can arrive before our incarnation is renewed. We then still suspect the
-    // peers on the other side.
-    const to = ours.filter(({ state }) => state !== 'suspect' || this.#ageMs(messageId) <= AGE_MAX_MS);
-    if (to.length < ours.length) context.count('v1BroadcastsTooOld');
+    const to = peers.active().filter((row) => lacksIt(row) && isFor(row) && isOurs(row));
     context.count('v1BroadcastsSent', to.length);
     const packet = v1Packet(context, messageType, { kind: 'data', payload }, undefined, message.origin);
     packet.messageId = messageId;

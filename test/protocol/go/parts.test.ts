@@ -106,16 +106,6 @@ describe('relay', () => {
     relay.broadcast(messageOf(3), undefined);
     expect(log).toHaveLength(2);
   });
-
-  test('a suspect peer gets only recent broadcasts', () => {
-    const { context, log, rules } = beside([3]);
-    context.row(1).state = 'suspect';
-    const relay = new Relay(context, rules);
-    relay.broadcast(messageOf(3), undefined);
-    context.pass(30_000);
-    relay.broadcast(messageOf(3), undefined);
-    expect(log).toEqual(['data m1,m2', 'data m2']);
-  });
 });
 
 describe('peers', () => {

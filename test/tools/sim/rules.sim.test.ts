@@ -209,6 +209,18 @@ describe('each rule catches what breaks it', () => {
     expect(broken()).toEqual(['delivered-twice']);
   });
 
+  test.each([
+    { to: V1_FROM, afterMs: 29_999, expected: ['delivered-twice'] },
+    { to: V1_FROM, afterMs: 30_000, expected: [] },
+    { to: 1, afterMs: 30_000, expected: ['delivered-twice'] },
+  ])('delivered-twice: to $to again after $afterMs ms', ({ to, afterMs, expected }) => {
+    checker.sent(1, 0);
+    checker.delivered(to, 0, 1);
+    world.nowMs += afterMs;
+    checker.delivered(to, 0, 1);
+    expect(broken()).toEqual(expected);
+  });
+
   test('message-from-nobody: never sent, or by somebody else', () => {
     checker.sent(1, 0);
     checker.delivered(1, 0, 2);
@@ -419,7 +431,7 @@ describe('plans that once broke a rule', () => {
     expect(runPlan(plan).violations).toEqual([]);
   });
 
-  test('soak 372744091: a returning member repeats nothing to Go peers', () => {
+  test('soak 372744091: a Go peer forgets ids during a partition', () => {
     const plan: Plan = {
       ...{ scenario: 'soak', seed: 372744091, members: 8, gateways: 0, leaves: 0, v1: 3 },
       ...{ preset: 'wan', start: 'connected', network: {}, durationMs: 85_974 },
