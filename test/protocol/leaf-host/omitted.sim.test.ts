@@ -162,6 +162,19 @@ test('a gateway that has just joined trusts only a handover', 3, (seed) => {
   }
 });
 
+test('a handover to a gateway that has not joined causes a gap', 3, (seed) => {
+  const { sim, leaves } = world(seed, { members: 5, gateways: 1 });
+  const [leaf = 0] = leaves;
+  const next = sim.addMember();
+  sim.gateway(next);
+  sim.join(leaf, next);
+  sim.run(10_000);
+  MOVES.handover(sim, leaf);
+  until(sim, () => sim.gatewayOf(leaf) === next, 5000);
+  sim.run(1000);
+  expect(gaps(sim, leaf)).toBe(1);
+});
+
 for (const sender of ['busy', 'quiet', 'crashed']) {
   test(`a handover while a ${sender} sender is cut off`, 3, (seed) => {
     for (const cutMs of [5000, 130_000]) {

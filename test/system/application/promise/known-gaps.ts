@@ -50,6 +50,13 @@ export const KNOWN_GAPS = {
     at.server.startMs > Math.max(sinceMs, atMs - RECORD_MS) &&
     returnsMs.some((ms) => Math.abs(atMs - ms) < 1),
 
+  // That gateway does not know the former one, so it cannot get the leaf's inbox.
+  'a leaf moved to a replica that had not joined yet': ({ at, atMs }, { process }, { staleMs, replicas }) =>
+    !(process instanceof Server) &&
+    staleMs > 0 &&
+    beganAlone(at, replicas) &&
+    [...at.met].every(([other, metMs]) => other === undefined || metMs > atMs),
+
   'the channels of a replica began before it could join': ({ atMs }, { kind }, { staleMs, replicas }) =>
     kind !== 'broadcast' &&
     staleMs > 0 &&
