@@ -215,6 +215,7 @@ describe('each rule catches what breaks it', () => {
     { to: 1, afterMs: 30_000, expected: ['delivered-twice'] },
   ])('delivered-twice: to $to again after $afterMs ms', ({ to, afterMs, expected }) => {
     checker.sent(1, 0);
+    world.nowMs += 1000;
     checker.delivered(to, 0, 1);
     world.nowMs += afterMs;
     checker.delivered(to, 0, 1);

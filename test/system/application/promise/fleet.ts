@@ -65,8 +65,8 @@ export class Replica extends Pod {
   readonly lookups: { atMs: number; addresses: readonly string[] }[] = [];
   /** The replicas for which it has emitted `joined`, and when it first did. */
   readonly met = new Map<Replica | undefined, number>();
-  /** The browsers that its gateway has admitted. */
-  readonly admitted = new Set<Process>();
+  /** The browsers that its gateway has admitted, and when it last did. */
+  readonly admitted = new Map<Process, number>();
 
   get server(): Server {
     return this.host as Server;

@@ -10,6 +10,8 @@ const RECORD_MS = 60_000;
 const JOIN_MS = 1000;
 /** The browsers of the replica that it replaces have moved within this time. */
 const MOVED_MS = 15_000;
+/** A leaf learns what it has missed this soon after its admission. */
+const WELCOME_MS = 1000;
 
 /** A dial that begins so shortly before a deletion may get no response. */
 const DIAL_MS = 10;
@@ -52,7 +54,8 @@ export const KNOWN_GAPS = {
 
   // That gateway does not know the former one, so it cannot get the leaf's inbox.
   'a leaf moved to a replica that had not joined yet': ({ at, atMs }, { process }, { staleMs, replicas }) =>
-    !(process instanceof Server) &&
+    process.app.leaves.some((leaf) => leaf === process) &&
+    Math.abs(atMs - (at.admitted.get(process) ?? Number.NaN)) < WELCOME_MS &&
     staleMs > 0 &&
     beganAlone(at, replicas) &&
     [...at.met].every(([other, metMs]) => other === undefined || metMs > atMs),

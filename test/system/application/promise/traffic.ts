@@ -85,7 +85,7 @@ export class Traffic implements Workload {
         const gateway = this.fleet.replicaOf(app.world.time.current as Server) as Replica;
         app.log(`${browser.name} connects to ${gateway.server.name}`);
         this.#gateways.set(browser, gateway);
-        gateway.admitted.add(browser);
+        gateway.admitted.set(browser, browser.nowMs);
         return { user: userOf(browser), tags: app.leaves[0] === browser ? [BLUE] : [] };
       },
     };
