@@ -30,7 +30,15 @@ export interface EndOwner extends LinePlace {
 const SLOW_SHARE = 16;
 const QUEUE_BYTES_MAX = 4 * 1024 * 1024;
 /** The limits that are announced to leaves. Source: a real gateway's defaults. */
-const TERMS = { messages: 200, bytes: QUEUE_BYTES_MAX, payloadBytesMax: 1024 * 1024, metadataBytesMax: 16 * 1024 };
+const TERMS = {
+  messages: 200,
+  bytes: QUEUE_BYTES_MAX,
+  payloadBytesMax: 1024 * 1024,
+  metadataBytesMax: 16 * 1024,
+  payloadOption: 'payloadBytesMax',
+  frameBytesMax: 2 ** 32 - 1,
+  burst: { messages: 400, bytes: 2 * QUEUE_BYTES_MAX },
+};
 
 /** The leaf's end. */
 export class LeafEnd {

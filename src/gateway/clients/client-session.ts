@@ -1,6 +1,7 @@
 /** The session of a client: its hello and heartbeats. No other member learns of a client. */
 
 import { errorMessage } from '../../base/errors.js';
+import { OLDEST_CLIENT_REVISION, tooOld } from '../../base/features.js';
 import { codecMismatch, NO_METADATA } from '../../base/metadata.js';
 import type { Reason } from '../../base/reasons.js';
 import { wordForOldPeers } from '../../base/released-texts.js';
@@ -81,6 +82,10 @@ export class ClientSession implements GatewaySession {
     } catch (error) {
       clients.shell.drop('leafFramesMalformed', errorMessage(error));
       connection.refuse('expected a hello packet');
+      return;
+    }
+    if ((hello.revision ?? 0) < OLDEST_CLIENT_REVISION) {
+      connection.refuse(tooOld('this client'));
       return;
     }
     if (hello.codec !== codec) {

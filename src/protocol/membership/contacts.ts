@@ -6,6 +6,7 @@
  */
 
 import { type GossipError, joinFailure } from '../../base/errors.js';
+import { tooOld } from '../../base/features.js';
 import type { MemberId } from '../../base/member-id.js';
 import { codecMismatch } from '../../base/metadata.js';
 import { OTHER, type Reason, SENDER_STARTING, WRONG_CLOCK } from '../../base/reasons.js';
@@ -16,6 +17,7 @@ import {
   reasonOfOldMember,
   wordForOldPeers,
 } from '../../base/released-texts.js';
+import { isTooOld } from '../../wire/native/hidden-tags.js';
 import type { Extensions, MemberRecord, NativePacket } from '../../wire/packet.js';
 import { sharesPart } from '../addresses.js';
 import type { Context, MemberLookup } from '../context.js';
@@ -358,6 +360,7 @@ export class Contacts {
 
   /** Returns why we could not decode the data of the member that replied to our join, or `undefined`. */
   #otherFormat({ record, extensions = {} }: Extract<NativePacket, { type: 'join-reply' }>): string | undefined {
+    if (isTooOld(record, this.context.limits)) return tooOld(record.address);
     const { codec, compressor } = this.context.config;
     if (!codec) return undefined;
     const theirs = extensions.codec ?? record.otherCodec ?? codec.name;
@@ -376,6 +379,7 @@ export class Contacts {
     if (record.protocolVersion !== protocolVersion) {
       return [`incompatible protocol version: ${record.protocolVersion} != ${protocolVersion}`];
     }
+    if (isTooOld(record, this.context.limits)) return [tooOld('the joining member')];
     if (this.context.tooFarAhead(record.incarnation)) return [CLOCK_AHEAD_TEXT, WRONG_CLOCK];
     const other = otherCluster(this.context.self, record);
     if (other !== undefined) {
