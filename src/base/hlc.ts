@@ -20,8 +20,6 @@ const FOLLOWED_COUNTS_PER_MS = (1000 * COUNTS_PER_US) / 16;
 export class Hlc {
   /** The latest time minted or observed. */
   last = 0n;
-  /** Whether a followed time counts. {@link now} asks only while that time is ahead. */
-  mayFollow: () => boolean = () => true;
   #followed: { readonly time: HlcTime; readonly atMs: number } | undefined;
 
   /** @param epochMs - Unix milliseconds at monotonic zero. */
@@ -30,7 +28,7 @@ export class Hlc {
   /** Mints a time later than every time minted or observed before. */
   now(nowMs: number): HlcTime {
     this.observe(this.physical(nowMs) - 1n);
-    if (this.#advanced(nowMs) > this.last) this.observe(this.followed(nowMs) - 1n);
+    this.observe(this.followed(nowMs) - 1n);
     return ++this.last;
   }
 
@@ -45,15 +43,11 @@ export class Hlc {
    */
   follow(time: HlcTime, nowMs: number): void {
     this.observe(time);
-    if (time > this.#advanced(nowMs)) this.#followed = { time, atMs: nowMs };
+    if (time > this.followed(nowMs)) this.#followed = { time, atMs: nowMs };
   }
 
-  /** How far the highest followed time has advanced, or 0 if it does not count. */
+  /** How far the highest followed time has advanced, or 0 if there is none. */
   followed(nowMs: number): HlcTime {
-    return this.mayFollow() ? this.#advanced(nowMs) : 0n;
-  }
-
-  #advanced(nowMs: number): HlcTime {
     const followed = this.#followed;
     return followed ? followed.time + BigInt(Math.floor((nowMs - followed.atMs) * FOLLOWED_COUNTS_PER_MS)) : 0n;
   }

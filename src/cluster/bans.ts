@@ -6,10 +6,9 @@
  */
 import { sleep } from '../base/deadline.js';
 import { GossipError } from '../base/errors.js';
-import { type Feature, supports } from '../base/features.js';
 import { isMemberId, type MemberId } from '../base/member-id.js';
 import type { RequestType } from '../messages/message.js';
-import { isActive } from '../protocol/membership/row.js';
+import { isActive, isNativeServer } from '../protocol/membership/row.js';
 import type { Cluster } from './cluster.js';
 import type { Member } from './events.js';
 
@@ -26,7 +25,7 @@ const BEHIND_MAX = 1024;
 /** Missed bans in flight to one server. */
 const BATCH = 32;
 
-/** Marks a ban that a server has missed. Version 0.2.0 ignores the field. */
+/** Marks a ban that a server has missed. */
 export interface Late {
   readonly late?: boolean;
 }
@@ -35,8 +34,7 @@ export interface Late {
 export interface BanKind<Ban extends object> {
   /** Its name in errors. */
   readonly name: string;
-  readonly feature: Feature;
-  /** Its handler responds with {@link enforcers}. Version 0.2.0 responds with `true`. */
+  /** Its handler responds with {@link enforcers}. */
   readonly request: RequestType<Ban & Late, unknown>;
   /** The other servers that enforce these bans, or may. The rest also get each ban, but need not confirm it. */
   enforcers(): MemberId[];
@@ -90,8 +88,7 @@ export class Bans<Ban extends object> {
     for (;;) {
       for (const id of kind.enforcers()) enforcers.add(id);
       const ids = new Set(enforcers);
-      for (const row of core.members.all())
-        if (!row.via && isActive(row) && supports(row, kind.feature)) ids.add(row.id);
+      for (const row of core.members.all()) if (isNativeServer(row) && isActive(row)) ids.add(row.id);
       const round = [...ids].filter((id) => !requested.has(id));
       if (round.length === 0) break;
       await Promise.all(round.map(request));
@@ -114,7 +111,6 @@ export class Bans<Ban extends object> {
     const row = members.get(id);
     if (!row) throw new Error('only other servers know it');
     if (!isActive(row)) return [];
-    if (!supports(row, kind.feature)) throw new Error('it runs an older version');
     try {
       const response = await cluster.request(id, kind.request, ban, { timeoutMs: CONFIRM_MS });
       return Array.isArray(response) ? response.filter((one) => typeof one === 'string' && isMemberId(one)) : [];
@@ -145,9 +141,7 @@ export class Bans<Ban extends object> {
     const { core, closed } = this.cluster.shell;
     const isReachable = () => {
       const row = core.members.get(id);
-      return (
-        !!row && isActive(row) && supports(row, this.kind.feature) && !this.#closing.signal.aborted && !closed.aborted
-      );
+      return row?.dialect === 'native' && isActive(row) && !this.#closing.signal.aborted && !closed.aborted;
     };
     this.#repeating.add(id);
     if (delayMs > 0 && isReachable()) await this.#sleep(delayMs);

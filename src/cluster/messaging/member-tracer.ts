@@ -1,7 +1,7 @@
 /** The tracer of a full member, which also carries trace contexts on requests and direct messages by name. */
-import { supports } from '../../base/features.js';
 import { createTracer, type MemberTracer } from '../../base/tracing.js';
 import { NAMED } from '../../messages/message-types.js';
+import { isNativeServer } from '../../protocol/membership/row.js';
 import type { Shell } from '../shell.js';
 
 /** A context begins like an empty name, which no type has. Its length and its characters follow. */
@@ -19,8 +19,7 @@ export function memberTracer(shell: Shell): MemberTracer {
     ...createTracer(tracing, (error, hook) => shell.failed(error, hook)),
     hasRoom,
     addContext(to, payload, context) {
-      if (!context || shell.member(to)?.via || !supports(shell.core.members.get(to), 'contexts')) return payload;
-      if (!hasRoom(payload, context)) return payload;
+      if (!context || !isNativeServer(shell.core.members.get(to)) || !hasRoom(payload, context)) return payload;
       const writer = shell.payloads;
       for (const byte of MARK) writer.u8(byte);
       writer.string(context, 'u8');

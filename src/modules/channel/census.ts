@@ -19,9 +19,9 @@ export interface Tally {
 
 /** What a census needs of its hub's shell. */
 interface CensusOwner {
-  readonly host: Pick<ModuleHost, 'arrivingServers' | 'cluster' | 'closed' | 'firstJoin' | 'member' | 'supports'>;
+  readonly host: Pick<ModuleHost, 'arrivingServers' | 'cluster' | 'closed' | 'firstJoin' | 'member' | 'isNative'>;
   readonly hub: Hub;
-  /** Sends the request that finds hubs. A 0.2.0 hub gets it without the query. */
+  /** Sends the request that finds hubs. */
   request(id: MemberId, query: Query): Promise<unknown>;
 }
 
@@ -43,7 +43,7 @@ export class Census {
   /** The other members that are hubs, or may be. The mesh learns of a member only when it has appeared. */
   hubs(): MemberId[] {
     const { host, hub } = this.owner;
-    const arriving = host.arrivingServers().flatMap(({ id }) => (host.supports(id, 'channels') ? id : []));
+    const arriving = host.arrivingServers().flatMap(({ id }) => (host.isNative(id) ? id : []));
     return [...new Set([...hub.mesh.ids(), ...arriving])];
   }
 
@@ -106,9 +106,8 @@ export class Census {
       const fail = (why: string) =>
         failures.push(`${id} at ${host.member(id)?.address ?? 'an unknown address'} (${why})`);
       try {
-        const response = await request(id, host.supports(id, 'census') ? query : {});
-        if (response === true) fail('it runs an older version');
-        else if (isTally(response)) tallies.push(response);
+        const response = await request(id, query);
+        if (isTally(response)) tallies.push(response);
         else if (response) fail('its response is malformed');
       } catch (error) {
         const { code } = error as GossipError;

@@ -13,7 +13,7 @@
  * | broadcasts are rare | none entered here for 2 minutes | it is not worth the connections |
  * | this member is new | 5 s | a relay can introduce it to those that do not know it |
  * | a Go peer sent it | | it enters at several members |
- * | a server is older, or behind a database | | it cannot read the packet, or each copy is a query |
+ * | a server is behind a database | | each copy is a query |
  * | a path is slow or broken | see {@link OneHop.#isTroubled} | the tree finds a way around it |
  * | too much is unconfirmed | 128 KiB for all copies | our own link may be slow |
  *
@@ -22,7 +22,6 @@
  * Neighbors get their copies through their feeds, and confirm them with receipts. The other servers confirm theirs in a
  * *round*: each is pinged on the connection that carried them.
  */
-import { supports } from '../../base/features.js';
 import { fnv1a, mix } from '../../base/hash.js';
 import type { MemberId } from '../../base/member-id.js';
 import { isBehindDatabase } from '../addresses.js';
@@ -127,7 +126,7 @@ export class OneHop {
     // Between two servers, the tree is one hop.
     if (servers.length < 2 || bytes > COPIES_BYTES_MAX) return false;
     if (this.#unconfirmedBytes + bytes > UNCONFIRMED_BYTES_MAX) return false;
-    const isUnfit = (row: MemberRow) => !supports(row, 'spread') || isBehindDatabase(row.address);
+    const isUnfit = (row: MemberRow) => isBehindDatabase(row.address);
     if (isUnfit(this.context.self) || servers.some((row) => isUnfit(row) || this.#isTroubled(row))) return false;
     this.#unconfirmedBytes += bytes;
     return true;

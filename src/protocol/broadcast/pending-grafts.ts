@@ -4,7 +4,6 @@
  * @source Plumtree (2007) §3.5, algorithm 2
  */
 
-import { supports } from '../../base/features.js';
 import type { MemberId } from '../../base/member-id.js';
 import type { MessageName } from '../../wire/packet.js';
 import type { Context } from '../context.js';
@@ -232,19 +231,16 @@ export class PendingGrafts {
     // An unknown origin's record may still be in flight, and we need it to report a loss.
     const isHopeless = pending.isRefused && (hasNoSource || isBlocking) && members.get(origin) !== undefined;
     const timeoutMs = isHopeless ? timing.probeTimeoutMs : isBlocking || pending.isRefused ? BLOCKING_MS : AGE_MS;
-    // A live peer sends the message or refuses it, however congested its link is. Members before 0.2.0 never refuse.
+    // A live peer sends the message or refuses it, however congested its link is.
     const isAwaited = requested.some((id) => {
       const row = members.get(id);
-      return row && supports(row, 'relay') && isActive(row);
+      return row && isActive(row);
     });
     const mayBeOffered = !isBlocking && nowMs < pending.sinceMs + pending.cachedForMs;
     if (!mayBeOffered && nowMs - pending.hopeMs >= (isAwaited ? AGE_MS : timeoutMs)) return false;
-    // Our graft may have been lost, so repeat it. Skip members before 0.2.0, which would resend a message that is in
-    // flight.
+    // Our graft may have been lost, so repeat it.
     if (nowMs - pending.requestedMs >= (isFlowing ? BLOCKING_MS : RETRY_MS)) {
-      sources.push(
-        ...requested.filter((id) => supports(members.get(id), 'relay') && members.get(id)?.state !== 'dead'),
-      );
+      sources.push(...requested.filter((id) => (members.get(id)?.state ?? 'dead') !== 'dead'));
     }
     return true;
   }

@@ -1,9 +1,8 @@
 /**
  * Tracks what a neighbor has confirmed. After a batch of packets we request a receipt, in which the neighbor states how
  * many packets it got since the previous one. A wrong count or a skipped receipt reveals a loss, even if no connection
- * reported an error. Members before 0.2.0 confirm by acknowledging a ping, which has no count.
+ * reported an error.
  */
-import { supports } from '../../base/features.js';
 import type { MemberId } from '../../base/member-id.js';
 import type { Context } from '../context.js';
 import { SendWindow } from '../delivery/window.js';
@@ -139,12 +138,7 @@ export class Receipts<T> {
     const number = ++this.#number;
     const row = context.members.get(id);
     const from = context.self.id;
-    if (row && supports(row, 'relay'))
-      context.send(row, { type: 'receipt', from, isRequest: true, number, packets }, true);
-    else if (row) {
-      const seq = context.pings.expectAck(id, STALLED_MS, (alive) => alive && this.receive(number, packets), true);
-      context.send(row, { type: 'ping', seq, from, news: [] }, true);
-    }
+    if (row) context.send(row, { type: 'receipt', from, isRequest: true, number, packets }, true);
     return number;
   }
 

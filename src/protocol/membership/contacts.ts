@@ -281,15 +281,14 @@ export class Contacts {
         verify,
         // A joiner with another codec could not decode the reply if it had metadata.
         record: toRecord(this.context.self, !isUnread(record)),
-        ...(extensions && {
-          extensions: {
-            time: hlc.physical(nowMs),
-            ...(!reason && followed > record.incarnation && { followed }),
-            ...this.#formats(),
-            ...(idInUseAt !== undefined && { idInUseAt }),
-            ...(reason && { reason: code === OTHER && this.context.seeds.isStarting ? SENDER_STARTING : code }),
-          },
-        }),
+        // The first release cannot read its refusal with extensions.
+        extensions: extensions && {
+          time: hlc.physical(nowMs),
+          ...(!reason && followed > record.incarnation && { followed }),
+          ...this.#formats(),
+          ...(idInUseAt !== undefined && { idInUseAt }),
+          ...(reason && { reason: code === OTHER && this.context.seeds.isStarting ? SENDER_STARTING : code }),
+        },
       },
       true,
     );
@@ -361,15 +360,11 @@ export class Contacts {
   /** Returns why we could not decode the data of the member that replied to our join, or `undefined`. */
   #otherFormat({ record, extensions = {} }: Extract<NativePacket, { type: 'join-reply' }>): string | undefined {
     if (isTooOld(record, this.context.limits)) return tooOld(record.address);
-    const { codec, compressor } = this.context.config;
+    const { codec } = this.context.config;
     if (!codec) return undefined;
     const theirs = extensions.codec ?? record.otherCodec ?? codec.name;
     if (theirs !== codec.name && !extensions.codecFormat) return codecMismatch(codec.name, theirs);
-    if (isUnread(record)) return UNREADABLE_METADATA;
-    // A member without this extension compresses whether or not the receiver can decompress.
-    const forced = extensions.codecFormat === undefined && extensions.compressor;
-    if (!forced || ['snappy', 'deflate', compressor?.name].includes(forced)) return undefined;
-    return `${record.address} runs an older version with the compressor "${forced}"; upgrade it, or set the same compressor option here`;
+    return isUnread(record) ? UNREADABLE_METADATA : undefined;
   }
 
   #refusal(from: MemberId, record: MemberRecord): [reason: string | undefined, code?: Reason] {
@@ -399,9 +394,7 @@ export class Contacts {
       this.context.drop('repliesNobodyAskedFor', packet.from);
       return;
     }
-    // Older versions have no cluster names and accept everybody, so the joiner checks too.
-    const mismatch =
-      this.#otherFormat(packet) ?? (packet.accepted ? otherCluster(this.context.self, packet.record) : undefined);
+    const mismatch = this.#otherFormat(packet);
     const refusal = mismatch ?? (packet.accepted ? this.#wrongClock(packet) : plainText(packet.reason));
     if (refusal !== undefined) {
       const { idInUseAt, reason } = packet.extensions ?? {};
@@ -427,7 +420,6 @@ export class Contacts {
   #wrongClock({ record, extensions }: Extract<NativePacket, { type: 'join-reply' }>): string | undefined {
     const { context } = this;
     const time = extensions?.time;
-    // Members of older versions send no time. Their record shows when they last changed something.
     if ([record.incarnation, record.version, time ?? 0n].some((one) => context.tooFarAhead(one)))
       return CLOCK_BEHIND_TEXT;
     const isAhead = time !== undefined && context.aheadMs(time) < -context.apartMaxMs;

@@ -19,7 +19,6 @@
  * | it refuses after a minute of silence, and there is evidence | yes |
  */
 import { isRefused } from '../../base/errors.js';
-import { supports } from '../../base/features.js';
 import { sharesPart } from '../addresses.js';
 import type { Contacts } from './contacts.js';
 import { checkDropped, DIAL_MS, type Doubt, type DoubtContext, incarnationMs, SKEW_MS } from './doubt.js';
@@ -109,8 +108,7 @@ export class DoubtedAddresses {
   #cachedUntilMs(address: string): number {
     const { context } = this;
     const { members, self } = context;
-    const isElder = (row: MemberRow) =>
-      row.state === 'alive' && supports(row, 'ended') && incarnationMs(context, row) <= self.sinceMs - SKEW_MS;
+    const isElder = (row: MemberRow) => row.state === 'alive' && incarnationMs(context, row) <= self.sinceMs - SKEW_MS;
     return Math.max(
       (this.#droppedMs.get(address) ?? NEVER) + CACHED_MS,
       members.natives().some(isElder) ? self.sinceMs + CACHED_MS : NEVER,

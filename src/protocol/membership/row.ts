@@ -28,6 +28,11 @@ export function otherCluster(ours: Pick<MemberRecord, 'cluster' | 'dialect'>, th
   return named.acceptUnnamed ? undefined : `cluster "${named.name}" does not accept members without a clusterName`;
 }
 
+/** Whether a member is a full member of this library: no leaf, no Go peer, and not unknown. */
+export function isNativeServer(row: Pick<MemberRecord, 'dialect' | 'via'> | undefined): boolean {
+  return row?.dialect === 'native' && !row.via;
+}
+
 /** The fields that many members have in common. Rows with equal traits share one object. */
 export type MemberTraits = Readonly<
   Pick<

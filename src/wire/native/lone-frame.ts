@@ -55,9 +55,9 @@ export class LoneFrames {
   encode({ from, receiver, ack, batch }: StreamPacket, compress = false): MaybePromise<Uint8Array> | undefined {
     const { env } = this;
     if (batch?.segments.length !== 1 || batch.opening !== undefined || (ack && ack.status !== 'ok')) return undefined;
-    const { kind, lane, route, messageId, code, total, payload, wantsAck } = batch.segments[0] as Segment;
+    const { kind, lane, route, messageId, code, total, payload } = batch.segments[0] as Segment;
     const number = kind === 'message' ? 0 : kind === 'request' ? 1 : kind === 'reply' && code === 'ok' ? 2 : -1;
-    if (number < 0 || route || wantsAck || total !== payload.length) return undefined;
+    if (number < 0 || route || total !== payload.length) return undefined;
     const bytesMax = FIELDS_BYTES_MAX + (ack ? ack.credits.length * CREDIT_BYTES_MAX : 0) + total;
     if (bytesMax > this.#frameBytesMax || (compress && bytesMax >= env.compressBytesMin)) return undefined;
 
@@ -173,7 +173,7 @@ export class LoneFrames {
     const { readId = memberIdFromBytes } = this.env;
     const payload = pooledCopy(bytes.subarray(this.#at), this.env);
     const lane = bytes[at + 4] as number;
-    const segments = [{ kind, lane, route: undefined, messageId, code, total, payload, wantsAck: undefined } as const];
+    const segments = [{ kind, lane, route: undefined, messageId, code, total, payload } as const];
     const batch = { stream, seq, round, opening: undefined, urgent: bytes[at + 1] === 1, segments };
     return { type: 'stream', from: readId(bytes, start + 1), receiver: readId(bytes, start + 17), ack, batch };
   }

@@ -91,7 +91,7 @@ function writeRecord(w: Writer, value: MemberRecord, env: WireEnv, isHandshake =
       (value.bilingual ? BILINGUAL : 0) |
       (value.via ? LEAF : 0) |
       (isHandshake ? EXTENSIBLE : 0) |
-      (value.revision && !tags.includes('isogossip:r2') ? REVISION_2 : 0),
+      (value.revision ? REVISION_2 : 0),
   );
   if (value.via) w.id(value.via);
   recordBody.write(w, { ...value, tags }, env);
