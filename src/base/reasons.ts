@@ -17,8 +17,7 @@ export const ID_IN_USE = 3;
 export const RENEWAL = 4;
 /** The connection has `limits.channelsMax` subscriptions. */
 export const CHANNELS_FULL = 5;
-/** The channel's presence list is full. Only 0.2.0 ends a subscription for this. */
-export const PRESENCE_FULL = 6;
+// 6 is taken.
 /** The clocks of two members are too far apart. */
 export const WRONG_CLOCK = 7;
 /** Replaces {@link OTHER} when the member that rejects a join is still starting itself. */

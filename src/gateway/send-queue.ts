@@ -5,7 +5,6 @@
 import { isolate } from '../base/async-context.js';
 import { Cadence } from '../base/cadence.js';
 import type { Clock } from '../base/clock.js';
-import { supports } from '../base/features.js';
 import { BUFFER_BYTES } from '../base/memory-costs.js';
 import { type WebSocketConnection, type WebSocketLike, WRITTEN } from '../transport/websocket/connection.js';
 import { hasOnePayload } from '../wire/client-packets.js';
@@ -36,7 +35,7 @@ const RECOUNT_MS = 100;
 interface SendQueueOwner {
   readonly socket: WebSocketConnection;
   readonly limits: { readonly queueBytesMax: number };
-  readonly channels: { readonly revision: number | undefined } | undefined;
+  readonly channels: object | undefined;
   readonly host: { clock: Clock; batches: Batches; drop(name: 'leaf.sendQueueFull', detail: string): void };
   readonly isOpen: boolean;
   end(why: 'slow', reason: string): void;
@@ -123,7 +122,7 @@ export class SendQueue extends Cadence {
     this.#batch = undefined;
     this.#batchBytes = 0;
     // A non-empty queue does not merge frames, so that the queues of one user can share them.
-    const merges = batch.length > 1 && supports(connection.channels, 'batches') && socket.retainedBytes === 0;
+    const merges = batch.length > 1 && connection.channels && socket.retainedBytes === 0;
     const frames = merges ? connection.host.batches.merge(batch) : batch;
     let bytes = 0;
     for (const frame of frames) bytes += frame.length;

@@ -1,9 +1,8 @@
 /**
- * The `bye` packet of a gateway, with a numeric reason. Released leaves reject a longer packet and ignore its sender,
+ * The `bye` packet of a gateway, with a numeric reason. Leaves of 0.9.0 reject a longer packet and ignore its sender,
  * so the reason takes the sender's place: as the last byte of an id whose other bits are all set.
  */
 import { OTHER, type Reason } from '../base/reasons.js';
-import { plainText, reasonOfOldGateway, wordForOldPeers } from '../base/released-texts.js';
 import type { ByeWhy, NativePacket } from '../wire/packet.js';
 
 type Bye = Extract<NativePacket, { type: 'bye' }>;
@@ -17,15 +16,15 @@ export function reasonIn(from: string): Reason | undefined {
   return from.startsWith(PREFIX) ? Number.parseInt(from.slice(-2), 16) : undefined;
 }
 
-/** A further reason after a `bye`. Released leaves ignore this `ack`, but disconnect at a second `bye`. */
+/** A further reason after a `bye`. Leaves of 0.9.0 ignore this `ack`, but disconnect at a second `bye`. */
 export function createNotice(reason: Reason): NativePacket {
   return { type: 'ack', seq: 0, from: idOf(reason), news: [] };
 }
 
 export function createBye(why: ByeWhy, text: string, reason: Reason = OTHER): Bye {
-  return { type: 'bye', from: idOf(reason), why, reason: wordForOldPeers(text, reason) };
+  return { type: 'bye', from: idOf(reason), why, reason: text };
 }
 
 export function readBye({ from, reason: text }: Bye): [text: string, reason: Reason] {
-  return [plainText(text), reasonIn(from) ?? reasonOfOldGateway(text)];
+  return [text, reasonIn(from) ?? OTHER];
 }

@@ -1,7 +1,6 @@
 /** The streams of a client or leaf, whose calls are requests to its gateway. */
 import { pageClock } from '../base/clock.js';
 import { GossipError } from '../base/errors.js';
-import { supports } from '../base/features.js';
 import { Turns } from '../base/turns.js';
 import type { Subscriptions } from '../subscriptions/subscriptions.js';
 import { STREAM_CALL, STREAM_READ } from '../wire/client-packets.js';
@@ -28,12 +27,8 @@ export function throughGateway(use: UseConnection): SendCall {
         const { problem } = calls;
         const isLoggedOut = subscriptions.nextUserCall < Infinity && problem?.code === 'ERR_REFUSED';
         if (type === STREAM_READ && isLoggedOut && !problem.temporary) throw problem;
-        const settle = (error?: GossipError, bytes?: Uint8Array) => {
-          if (!error) resolve(bytes as Uint8Array);
-          else if (error.code !== 'ERR_REFUSED' || !calls.line || supports(calls.line, 'responseStreams'))
-            reject(error);
-          else reject(new GossipError('ERR_REFUSED', 'the gateway has no streams; upgrade isogossip on the server'));
-        };
+        const settle = (error?: GossipError, bytes?: Uint8Array) =>
+          error ? reject(error) : resolve(bytes as Uint8Array);
         calls.add({ kind: 'request', call: calls.nextNumber, type, payload }, settle, { timeoutMs });
       });
     const run = subscriptions.decode(await request(STREAM_CALL, subscriptions.encode(call), CALL_MS));

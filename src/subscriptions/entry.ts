@@ -11,8 +11,6 @@ export interface Entry {
   presence: Uint8Array | undefined;
   /** Whether `authorizeChannel` has granted presence. It is assumed from `reconnect()` until the resume. */
   hasPresence: boolean;
-  /** A gateway of 0.2.0 had no capacity for the presence, so it is not sent for a while. */
-  isPresenceHeld?: boolean;
   /** Whether the last gateway has granted the right to read. */
   reads?: boolean;
   /** Whether the present gateway offers snapshots. */

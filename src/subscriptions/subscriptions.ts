@@ -8,14 +8,14 @@ import type { Clock } from '../base/clock.js';
 import { sleep } from '../base/deadline.js';
 import { abortError, attempt, GossipError } from '../base/errors.js';
 import { readOptions } from '../base/read-options.js';
-import { CHANNELS_FULL, PRESENCE_FULL, type Reason } from '../base/reasons.js';
+import { CHANNELS_FULL, type Reason } from '../base/reasons.js';
 import { backoffMs, REFUSED_RETRY_MS, USER_CHANGED_TEXT } from '../base/reconnect.js';
 import type { RunningHandlers } from '../base/running-handlers.js';
 import type { Codec } from '../codec/codec.js';
 import type { TypeKey } from '../messages/message-types.js';
 import type { ToClient } from '../wire/client-packets.js';
 import { STATE_PENDING, STATE_SENT } from '../wire/envelope.js';
-import { Calls, type Line, reasonOf, toError } from './calls.js';
+import { Calls, type Line, toError } from './calls.js';
 import type { Entry } from './entry.js';
 import { checkChannelName, isSameBytes, PRESENCE_BYTES_MAX } from './port.js';
 import { Publishers } from './publishers.js';
@@ -175,7 +175,6 @@ export class Subscriptions {
     for (const resolve of this.#pendingStates.splice(0)) resolve();
     this.interrupt();
     for (const entry of this.#entries.values()) {
-      entry.isPresenceHeld = false;
       entry.stopRetryTimer?.();
       if (!entry.call) this.#subscribe(entry);
     }
@@ -226,7 +225,7 @@ export class Subscriptions {
       if (packet.subtype === STATE_PENDING) this.#stateSent = new Promise((sent) => this.#pendingStates.push(sent));
     } else if (packet.kind === 'done') this.calls.result(packet.call, undefined, packet.payload);
     else if (packet.kind === 'failed') this.calls.result(packet.call, packet.failure);
-    else if (packet.kind === 'ended' && entry) this.#failed(entry, toError(packet.failure), reasonOf(packet.failure));
+    else if (packet.kind === 'ended' && entry) this.#failed(entry, toError(packet.failure), packet.failure.reason);
     else if (packet.kind === 'position') {
       if (!packet.position) this.calls.pong();
       else for (const { isReady, state } of this.#entries.values()) if (isReady) state.advance(packet.position);
@@ -327,7 +326,7 @@ export class Subscriptions {
 
   #subscribe(entry: Entry, timeoutMs?: number): void {
     const { number: subscription, channel, state, isPublisher } = entry;
-    const presence = entry.isPresenceHeld ? undefined : entry.presence;
+    const presence = entry.presence;
     entry.subscribeCall = this.calls.nextNumber;
     entry.isStateStale = state.wantsState;
     const call = this.calls.add(
@@ -361,7 +360,7 @@ export class Subscriptions {
     entry.hasSnapshot = hasSnapshot;
     entry.hasState = packet.hasState;
     // Shared state can still fail, and must then be retried with backoff.
-    if (!entry.isPresenceHeld && !state.wantsState) entry.failures = 0;
+    if (!state.wantsState) entry.failures = 0;
     state.setError(reads ? undefined : new GossipError('ERR_REFUSED', 'authorizeChannel has not granted read access'));
     if (!hasPresence) state.clearPresence();
     state.ready(position, changes);
@@ -398,17 +397,13 @@ export class Subscriptions {
       return;
     }
     entry.isReady = false;
-    entry.isPresenceHeld = !!entry.presence && reason === PRESENCE_FULL;
     state.setError(error);
     entry.stopRetryTimer?.();
     // At least half of the pause, since the gateway has only just failed.
     const pauseMs = (backoffMs(++entry.failures) * (1 + this.host.random())) / 2;
     entry.stopRetryTimer = this.host.clock.schedule(pauseMs, () => {
-      entry.isPresenceHeld = false;
-      if (entry.isReady) this.#sendPresence(entry);
-      else if (!entry.call) this.#subscribe(entry);
+      if (!entry.isReady && !entry.call) this.#subscribe(entry);
     });
-    if (entry.isPresenceHeld) this.#subscribe(entry);
     if (!state.position) onRetry?.(error);
   }
 
@@ -481,8 +476,8 @@ export class Subscriptions {
     if (changed?.isReady && line) this.#changed.add(changed);
     const count = this.#changed.size;
     if (this.#stopPresenceTimer || count === 0) return;
-    for (const { number, presence, isReady, isPresenceHeld } of this.#changed) {
-      if (isReady && !isPresenceHeld) line?.send({ kind: 'presence', subscription: number, state: presence });
+    for (const { number, presence, isReady } of this.#changed) {
+      if (isReady) line?.send({ kind: 'presence', subscription: number, state: presence });
     }
     this.#changed.clear();
     const pauseMs = Math.max(PRESENCE_MS, line ? (2000 * count) / line.terms.messages : 0);

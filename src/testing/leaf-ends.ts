@@ -146,7 +146,7 @@ export class GatewayEnd {
       fingerprint,
       members,
       sees: sees && ((id) => id === record.id || sees(leaf, owner.indexOf(id))),
-      terms: packet.extensions && TERMS,
+      terms: TERMS,
       queueBytesMax: this.#queueBytesMax,
     });
   }

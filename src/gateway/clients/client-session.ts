@@ -4,7 +4,6 @@ import { errorMessage } from '../../base/errors.js';
 import { OLDEST_CLIENT_REVISION, tooOld } from '../../base/features.js';
 import { codecMismatch, NO_METADATA } from '../../base/metadata.js';
 import type { Reason } from '../../base/reasons.js';
-import { wordForOldPeers } from '../../base/released-texts.js';
 import { idOfProof } from '../../cluster/uuid.js';
 import { isClientFrame } from '../../wire/client-packets.js';
 import type { ByeWhy } from '../../wire/packet.js';
@@ -33,7 +32,7 @@ export class ClientSession implements GatewaySession {
   frame(frame: Uint8Array): void {
     this.#hasReceived = true;
     if (!this.#hasHello) this.#hello(frame);
-    // The packet after the hello is a probe for gateways without client support.
+    // A client of 0.9.0 sends a leaf's packet after its hello.
     else if (!this.#hasProbe && !isClientFrame(frame)) this.#hasProbe = true;
     else if (this.#channels) this.#channels.frame(frame);
     else {
@@ -46,8 +45,7 @@ export class ClientSession implements GatewaySession {
     this.#channels?.handOver();
   }
 
-  expel(why: ByeWhy, text: string, code: Reason): void {
-    const reason = wordForOldPeers(text, code);
+  expel(why: ByeWhy, reason: string, code: Reason): void {
     // The reason of a close frame has only 123 bytes.
     if (why === 'refused' || why === 'abusive')
       this.connection.queue.send(this.clients.encode({ kind: 'refused', reason, code }), 'bye');

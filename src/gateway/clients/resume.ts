@@ -1,5 +1,4 @@
 /** What one connection needs to resume: the positions that it is sent, and the replay of missed messages. */
-import { supports } from '../../base/features.js';
 import type { ChannelMessage } from '../../subscriptions/port.js';
 import type { GatewayConnection } from '../connection.js';
 import type { Account } from '../limits/accounts.js';
@@ -30,7 +29,7 @@ export class Resume {
   constructor(
     private readonly clients: Clients,
     private readonly connection: GatewayConnection,
-    private readonly session: { readonly account: Account; readonly revision: number | undefined },
+    private readonly session: { readonly account: Account },
   ) {
     this.#pingedMs = clients.clock.now();
   }
@@ -72,7 +71,6 @@ export class Resume {
    */
   encodeReplay(missed: readonly ChannelMessage[]): Frame[] | undefined {
     const { clients, connection } = this;
-    const batchBytes = supports(this.session, 'batches') ? BATCH_BYTES : 0;
     let freeBytes = connection.limits.queueBytesMax / 2 - (connection.queue.backlogBytes * 2) / 3;
     const isAlone = ({ payload }: ChannelMessage) => connection.queue.compression && payload.length >= ALONE_BYTES;
     const frames: Frame[] = [];
@@ -80,7 +78,7 @@ export class Resume {
       const first = missed[end++] as ChannelMessage;
       for (let bytes = first.payload.length; end < missed.length; end++) {
         bytes += (missed[end] as ChannelMessage).payload.length + FIELDS_BYTES;
-        if (bytes > batchBytes || isAlone(first) || isAlone(missed[end] as ChannelMessage)) break;
+        if (bytes > BATCH_BYTES || isAlone(first) || isAlone(missed[end] as ChannelMessage)) break;
       }
       const messages = missed.slice(start, end);
       const frame = messages.length > 1 ? clients.encode({ kind: 'messages', messages }) : clients.messageFrame(first);

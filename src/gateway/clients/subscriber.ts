@@ -35,7 +35,6 @@ export type Publish = Extract<CallPacket, { kind: 'publish' }>;
 /** What a subscriber needs of its session. */
 export interface SubscriberSession extends Caller {
   readonly clients: Clients;
-  readonly revision: number | undefined;
   readonly resume: Resume;
   readonly limits: ConnectionLimits;
   /** Sends a frame that is about a subscription. */
@@ -313,8 +312,6 @@ export class ClientSubscriber implements Subscriber, Applicant {
       { kind: 'ready', call, position, hasPresence, changes, reads, hasSnapshot, hasState },
       this.#number,
     );
-    // It may have had the right to read before, and a 0.2.0 client ignores `reads`.
-    if (this.isResuming && !this.reads && session.revision === undefined) this.gap();
     this.#endStart();
   }
 

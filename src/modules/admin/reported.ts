@@ -5,7 +5,6 @@
  */
 import type { CounterName } from '../../base/core-metrics.js';
 import type { HealthReason } from '../../base/health-reason.js';
-import { healthReasonOfOldMember } from '../../base/released-texts.js';
 import type { Report } from './calls.js';
 import type { Examination } from './diagnose.js';
 import { type Names, namesOf } from './names.js';
@@ -158,8 +157,8 @@ function patternOf({ kind, text }: HealthReason): string {
   return `${kind} ${kind === 'advice' ? text : text.replace(/[\w.:/[\]-]+/g, (word) => (/\d/.test(word) ? '' : word))}`;
 }
 
-function reasonsOf({ reasons, health }: Report): readonly HealthReason[] {
-  return reasons ?? health.reasons.map(healthReasonOfOldMember);
+function reasonsOf({ reasons }: Report): readonly HealthReason[] {
+  return reasons ?? [];
 }
 
 function healthNotes(examinations: Group<Examination>, names: Names): Note[] {

@@ -145,15 +145,6 @@ export class LeafConnector {
     const { host, subscriptions } = this;
     const url = host.gatewayUrl;
     if (!this.#isUsed || url === undefined) return;
-    const gateway = host.cluster.member(host.cluster.self.via ?? '');
-    // A policy may hide the gateway. Calls then time out if it is too old.
-    if (gateway && !host.supports(gateway.id, 'channels')) {
-      const message = `gateway ${url} does not support channels; upgrade isogossip on the server`;
-      subscriptions.calls.problem = new GossipError('ERR_REFUSED', message);
-      // Another object, because the inbox does not log the problem of a connection.
-      subscriptions.refused(new GossipError('ERR_REFUSED', message));
-      this.#inbox.settle();
-    }
     if (url === this.#url) return;
     this.#abandon();
     subscriptions.interrupt();
@@ -170,7 +161,7 @@ export class LeafConnector {
   #begin(welcome: Extract<ToClient, { kind: 'welcome' }>): void {
     const { frameBytesMax } = this.host;
     const own = frameBytesMax < (welcome.frameBytesMax ?? Infinity) && { frameBytesMax, frameOption: OWN_FRAMES };
-    this.subscriptions.begin({ ...welcome, ...own, isOfLeaf: true, send: (one) => this.#send(one) });
+    this.subscriptions.begin({ ...welcome, ...own, send: (one) => this.#send(one) });
   }
 
   #receive(packet: ToClient): void {

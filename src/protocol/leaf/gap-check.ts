@@ -36,11 +36,10 @@ export class GapCheck {
     return this.#isUncertain || this.#lacking.some((one) => !this.#has(one));
   }
 
-  /** Gateways up to 0.4.0 name no messages, and those without `missedMs` replay none. */
   welcomed(
     incarnation: bigint,
     { tripMs, awayMs }: { tripMs: number; awayMs: number },
-    { omitted, missedMs, isNamed = false }: Extensions = {},
+    { omitted, missedMs, isNamed = false }: Extensions,
   ): void {
     const isFirst = this.#firstId === 0n;
     if (isFirst || incarnation < this.#firstId) this.#firstId = incarnation;
@@ -49,7 +48,7 @@ export class GapCheck {
       return;
     }
     // The replay of an interrupted reconnect hides what was missing before it.
-    this.#isUncertain = this.hasGap || missedMs === undefined;
+    this.#isUncertain = this.hasGap;
     let hasAll = false;
     if (omitted) {
       const { latest, completeMs, wasSuspected } = omitted;

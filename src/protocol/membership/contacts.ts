@@ -10,13 +10,6 @@ import { tooOld } from '../../base/features.js';
 import type { MemberId } from '../../base/member-id.js';
 import { codecMismatch } from '../../base/metadata.js';
 import { OTHER, type Reason, SENDER_STARTING, WRONG_CLOCK } from '../../base/reasons.js';
-import {
-  CLOCK_AHEAD_TEXT,
-  CLOCK_BEHIND_TEXT,
-  plainText,
-  reasonOfOldMember,
-  wordForOldPeers,
-} from '../../base/released-texts.js';
 import { isTooOld } from '../../wire/native/hidden-tags.js';
 import type { Extensions, MemberRecord, NativePacket } from '../../wire/packet.js';
 import { sharesPart } from '../addresses.js';
@@ -277,7 +270,7 @@ export class Contacts {
         seq,
         from: this.context.self.id,
         accepted: !reason,
-        reason: wordForOldPeers(reason, code),
+        reason,
         verify,
         // A joiner with another codec could not decode the reply if it had metadata.
         record: toRecord(this.context.self, !isUnread(record)),
@@ -395,10 +388,10 @@ export class Contacts {
       return;
     }
     const mismatch = this.#otherFormat(packet);
-    const refusal = mismatch ?? (packet.accepted ? this.#wrongClock(packet) : plainText(packet.reason));
+    const refusal = mismatch ?? (packet.accepted ? this.#wrongClock(packet) : packet.reason);
     if (refusal !== undefined) {
       const { idInUseAt, reason } = packet.extensions ?? {};
-      const code = packet.accepted ? WRONG_CLOCK : (reason ?? reasonOfOldMember(refusal));
+      const code = packet.accepted ? WRONG_CLOCK : (reason ?? OTHER);
       this.#finish(join, joinFailure(refusal, true), mismatch === undefined || code === SENDER_STARTING ? code : OTHER);
       if (idInUseAt === undefined) return;
       this.context.conflicts.found(idInUseAt);
@@ -445,6 +438,8 @@ export class Contacts {
   }
 }
 
+const CLOCK_AHEAD_TEXT = "the joiner's clock is too far ahead";
+const CLOCK_BEHIND_TEXT = "the joiner's clock is too far behind";
 /** The reason to reject a peer whose metadata we cannot decode. */
 const UNREADABLE_METADATA = 'metadata cannot be decoded; set the same codec option on all members';
 
