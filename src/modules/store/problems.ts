@@ -27,9 +27,8 @@ function capacityProblem(replica: Replica, unixMs: number): string | undefined {
 }
 
 /** @param share - how much of the limits the live entries use. */
-function adviceFor({ table, vectors, options }: Replica, share: number): string {
+function adviceFor({ table, options }: Replica, share: number): string {
   const raise = 'raise option limits on all replicas';
-  if (!vectors.allSee) return `${raise}, or upgrade those of 0.1.0, beside which deleted keys stay for tombstoneMs`;
   if (share >= NEARLY_FULL || table.empty === 0) return `${raise}, or delete keys and old counters`;
   return `they make room once they are saved and clockDriftMaxMs (${options.clockDriftMaxMs}) old; if this recurs, ${raise}`;
 }

@@ -4,9 +4,6 @@
  * @source causal stability, Baquero and others 2014, with times instead of counts
  */
 
-/** Members for which `#confirmed` is remembered. Source: guess, ten times the replicas that compare. */
-const CONFIRMED_MAX = 2560;
-
 /** With more replicas, vectors are not sent and nothing is collected. This many take 7 KiB per comparison. */
 export const REPLICAS_MAX = 256;
 
@@ -14,10 +11,6 @@ export const REPLICAS_MAX = 256;
 export interface Has {
   readonly writer: string;
   readonly has: ReadonlyMap<string, number>;
-  /**
-   * It uses `Seen` to decide whether a missing entry was deleted. Version 0.1.0 (6565b9f) uses only the GC watermark.
-   */
-  readonly sees: boolean;
   readonly floor: number;
   /** Its GC watermark, capped. A later one could drop entries that have not arrived here yet. */
   readonly believed: number;
@@ -34,14 +27,6 @@ export class VersionVectors {
   readonly #peers = new Map<string, Peer>();
   /** Members that have reported that they do not keep this store. */
   readonly #without = new Set<string>();
-  /** By member: the time up to which it has everything that was written here. Members that have gone stay in it. */
-  readonly #confirmed = new Map<string, number>();
-
-  /**
-   * Whether all replicas use `Seen`. While one uses only the GC watermark, all do, and every missing entry below the
-   * watermark counts as deleted.
-   */
-  allSee = true;
 
   constructor(public writer: string) {}
 
@@ -58,16 +43,10 @@ export class VersionVectors {
 
   /** Records a replica's reported state. A restarted member is a new replica and replaces its former one. */
   onVersions(member: string, theirs: Has): void {
-    const { writer, has } = theirs;
+    const { writer } = theirs;
     for (const [other, peer] of this.#peers) if (peer.member === member && other !== writer) this.#peers.delete(other);
     this.#peers.set(writer, { member, ...theirs });
-    this.#look();
     this.#without.delete(member);
-    const confirmed = Math.max(this.confirmed(member), has.get(this.writer) ?? 0);
-    this.#confirmed.delete(member);
-    this.#confirmed.set(member, confirmed);
-    for (const oldest of this.#confirmed.keys())
-      if (this.#confirmed.size > CONFIRMED_MAX) this.#confirmed.delete(oldest);
   }
 
   /** Notes that a member does not keep this store. */
@@ -97,18 +76,6 @@ export class VersionVectors {
     for (const [writer, { member }] of this.#peers) if (!members.has(member)) this.#peers.delete(writer);
     for (const member of this.#without) if (!members.has(member)) this.#without.delete(member);
     this.#prune();
-    this.#look();
-  }
-
-  #look(): void {
-    this.allSee = true;
-    for (const { sees } of this.#peers.values()) if (!sees) this.allSee = false;
-  }
-
-  /** Whether a member has reported that it uses `Seen`. */
-  sees(member: string): boolean {
-    for (const peer of this.#peers.values()) if (peer.member === member) return peer.sees;
-    return false;
   }
 
   /** The latest GC watermark of a member. */
@@ -133,11 +100,6 @@ export class VersionVectors {
     const named = new Set(this.#peers.keys());
     for (const { has } of this.#peers.values()) for (const writer of has.keys()) named.add(writer);
     for (const writer of this.#has.keys()) if (!named.has(writer)) this.#has.delete(writer);
-  }
-
-  /** The time up to which a member has everything that was written here. */
-  confirmed(member: string): number {
-    return this.#confirmed.get(member) ?? 0;
   }
 
   /** How many replicas have everything that was written here up to a time. */
