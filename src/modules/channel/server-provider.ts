@@ -9,7 +9,6 @@ import { HubShell } from './shell.js';
 
 export class ServerProvider extends HubShell implements ChannelProvider {
   readonly #tracer = settingsOf(this.host.cluster).tracer;
-  #hasWarned = false;
 
   declareServerOnly(pattern: string): void {
     this.hub.declareServerOnly(pattern);
@@ -20,15 +19,6 @@ export class ServerProvider extends HubShell implements ChannelProvider {
   }
 
   sendToUser(user: string, type: string | number, data: unknown): Promise<void> {
-    for (const link of this.#hasWarned ? [] : this.hub.mesh.links.values()) {
-      if (link.peer.version.knows('inboxes')) continue;
-      const { cluster } = this.host;
-      this.#hasWarned = true;
-      cluster.logger.warn('sendToUser() does not reach the clients of a server of version 0.2.0; upgrade it', {
-        server: cluster.member(link.id)?.address,
-      });
-      break;
-    }
     return this.publish(INBOX + user, type, data);
   }
 

@@ -1,10 +1,8 @@
 /** What a hub knows about the hub at the other end of one link. A new link starts with none of it. */
 import type { Contexts } from '../../../base/tracing.js';
 import type { MemberId } from '../../../index.js';
-import { PeerVersion } from './peer-version.js';
 
 export class PeerState {
-  version = new PeerVersion([]);
   /** Whether both sides know each other's interest. */
   isSynced = false;
   /** Whether this hub has responded to the peer's `hello`. */
@@ -27,8 +25,6 @@ export class PeerState {
   time = Number.POSITIVE_INFINITY;
   /** When this hub last requested a frame, to advance `time`. */
   pingedTime = 0;
-  /** When it was synced. Before that, this hub's clock may be behind the peer's. */
-  syncedTime = Number.POSITIVE_INFINITY;
   /** Operations that may make the peer replace its epoch, and that it has not processed. */
   warningsInFlight = 0;
 }
