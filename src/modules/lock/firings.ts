@@ -1,8 +1,5 @@
 /**
  * The latest firing and the unfinished runs of each schedule, replicated beside the lock table.
- *
- * Voters before 0.2.0 ignore all of these commands, and those of 0.2.0 ignore `run`. So the commands
- * never change sessions, locks or tokens, which must stay equal on all voters.
  */
 import type {
   FireCommand,
@@ -16,11 +13,9 @@ import type {
 
 /** The schedules that are remembered. `once` allows 10,000 on each member. */
 export const ROWS_MAX = 12_000;
-/** The records that a voter of 0.2.0 keeps. */
-const RECORDS_MAX = 1000;
 /** The unfinished runs of one schedule that are remembered. Only `overlap: 'allow'` has more than a few. */
 const RUNS_MAX = 256;
-/** As in 0.2.0, the latest run that is done and the latest firing that was skipped are firings of these schedules. */
+/** The latest run that is done and the latest firing that was skipped are firings of these schedules. */
 const MARK = /^once-(done|skipped)\//;
 
 interface Row {
@@ -41,7 +36,6 @@ export class Firings {
   readonly #rows = new Map<string, FiringRow>();
   /** Firings up to this time may have run without a record here. */
   #unknownUntilMs = 0;
-  #newestMs = 0;
 
   constructor(private readonly rowsMax = ROWS_MAX) {}
 
@@ -104,7 +98,6 @@ export class Firings {
 
   #set(schedule: string, { atMs, key, confirms, firstMs, previousMs, doneMs, skippedMs, runs }: Row): void {
     this.#rows.set(schedule, [schedule, atMs, key, confirms, firstMs, previousMs, doneMs, skippedMs, runs]);
-    this.#newestMs = Math.max(this.#newestMs, atMs);
   }
 
   #dropOldest(): void {
@@ -128,23 +121,16 @@ export class Firings {
     return { ...firing, doneMs, skippedMs, runs };
   }
 
-  /** A voter of 0.2.0 gets all records if it can keep them. Otherwise it learns to refuse every firing so far. */
   snapshot(): FiringsState {
     const unknownUntilMs = this.#unknownUntilMs;
-    const rows = [...this.#rows.values()];
-    const fits = rows.length <= RECORDS_MAX && rows.reduce((sum, row) => sum + recordCount(row), 0) <= RECORDS_MAX;
-    if (fits) return { unknownUntilMs, latest: rows.flatMap(recordsOf) };
-    return { unknownUntilMs: Math.max(unknownUntilMs, this.#newestMs), latest: [], all: { unknownUntilMs, rows } };
+    return { unknownUntilMs, latest: [], all: { unknownUntilMs, rows: [...this.#rows.values()] } };
   }
 
   restore({ unknownUntilMs, latest, all }: FiringsState): void {
     this.#unknownUntilMs = all?.unknownUntilMs ?? unknownUntilMs;
-    this.#newestMs = 0;
     this.#rows.clear();
-    for (const row of all?.rows ?? []) {
-      this.#rows.set(row[0], row);
-      this.#newestMs = Math.max(this.#newestMs, row[1]);
-    }
+    for (const row of all?.rows ?? []) this.#rows.set(row[0], row);
+    // Up to 0.9.0, a small table was saved as records.
     for (const { schedule, confirms, runs = [], ...record } of latest)
       if (!markOf(schedule)) this.#set(schedule, { ...record, ...NO_RUNS, confirms: confirms === true, runs });
     for (const { schedule, atMs } of latest) this.#mark(schedule, atMs);
@@ -154,18 +140,4 @@ export class Firings {
 function markOf(name: string): { schedule: string; field: 'doneMs' | 'skippedMs' } | undefined {
   const [, kind] = MARK.exec(name) ?? [];
   return kind ? { schedule: name.replace(MARK, 'once/'), field: kind === 'done' ? 'doneMs' : 'skippedMs' } : undefined;
-}
-
-function recordCount([, , , , , , doneMs, skippedMs]: FiringRow): number {
-  return 1 + Math.sign(doneMs) + Math.sign(skippedMs);
-}
-
-/** A row as the records of 0.2.0. */
-function recordsOf(row: FiringRow): FiringsState['latest'] {
-  const [schedule, atMs, key, confirms, firstMs, previousMs, doneMs, skippedMs, runs] = row;
-  const marks = Object.entries({ done: doneMs, skipped: skippedMs }).flatMap(([kind, markMs]) => {
-    const name = schedule.replace(/^once/, `once-${kind}`);
-    return markMs > 0 ? { schedule: name, atMs: markMs, key, confirms: true, firstMs, previousMs } : [];
-  });
-  return [{ schedule, atMs, key, confirms, firstMs, previousMs, runs }, ...marks];
 }

@@ -71,8 +71,6 @@ export class Replica {
   #electionAtMs: number;
   #candidacy: Candidacy | undefined;
   #dirty = false;
-  /** The term was raised for a candidate of 0.1.0 (6565b9f), which derives terms from milliseconds. */
-  #isRaised = false;
   /** This replica stands for election only in terms above this. */
   #termFloor = 0;
   /** `recoverQuorum` allows this replica to start a new quorum with its saved state. */
@@ -371,14 +369,6 @@ export class Replica {
     if ((anew || this.fresh) && listOf(names) !== listOf(this.options.names)) {
       this.count('votersDiffer');
       return;
-    }
-    // A candidate of 0.1.0 (6565b9f) would derive its term from milliseconds. Rejecting it with a higher term makes
-    // it count up from that term instead.
-    const clockTerm = termAt(wallMs);
-    const makes = message.wallMs === undefined && (lastIndex === 0 || lastTerm > clockTerm / 2);
-    if (makes && this.fresh && !this.#isRaised) {
-      this.#isRaised = true;
-      this.follow(Math.max(this.term, clockTerm));
     }
     const complete = lastTerm > log.lastTerm || (lastTerm === log.lastTerm && lastIndex >= log.lastIndex);
     if (pre) {

@@ -80,8 +80,7 @@ export async function untilDispensable(voter: RestartingVoter): Promise<boolean>
   // While the list of voters changes, this voter is 'awaited' and still knows what was decided.
   while (isPart(voter.standing())) {
     const responses = (await voter.others()).filter((one) => one !== undefined);
-    // Version 0.1.0 (6565b9f) sends no `standing`. Such voters are assumed to take part.
-    const counting = responses.filter(({ standing = 'counts' }) => standing === 'counts').length;
+    const counting = responses.filter(({ standing }) => standing === 'counts').length;
     const coming = responses.some(({ standing }) => standing === 'new' || standing === 'awaited');
     const forMs = voter.now() - fromMs;
     const { length } = voter.voters;

@@ -6,7 +6,6 @@
  * With `retry`, the runner also holds a guard lock from before its claim until it has recorded the
  * end. Another member takes over if it gets the guard and finds no such record.
  */
-import type { GossipError } from '../../base/errors.js';
 import type { Lock, Locks } from '../lock/index.js';
 import type { Capacity } from './capacity.js';
 import type { Settings } from './options.js';
@@ -87,9 +86,8 @@ export class Claims {
   }
 
   /** Returns true if a firing would be skipped now, because an earlier run holds the lock. */
-  async wouldOverlap({ heldToken }: LastFiring, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
-    if (this.settings.overlap === 'allow') return false;
-    return !!(heldToken ?? (await this.locks.holder(this.#key(), { timeoutMs, signal })));
+  wouldOverlap({ heldToken }: LastFiring): boolean {
+    return this.settings.overlap !== 'allow' && !!heldToken;
   }
 
   /** Returns true while a member with `retry` claims or runs a firing. */
@@ -175,12 +173,7 @@ export class Claims {
   async #stateOf(atMs: number): Promise<RunState> {
     const { retry, overlap } = this.settings;
     const latest = await this.latest();
-    const markOf = async (kind: string) => (retry && (await this.locks.lastFiring(this.#key(kind))).atMs) || 0;
-    const { doneMs, skippedMs, runs } = latest.records ?? {
-      doneMs: await markOf('-done'),
-      skippedMs: await markOf('-skipped'),
-      runs: [],
-    };
+    const { doneMs, skippedMs, runs } = latest.records;
     const [, token, starts = 0] = runs.find(([runMs]) => runMs === atMs) ?? [];
     const isOvertaken = overlap === 'skip' && runs.some(([runMs]) => runMs > atMs);
     const mayRetry = retry && doneMs < atMs && skippedMs !== atMs && !isOvertaken && starts < STARTS_MAX;
@@ -203,21 +196,12 @@ export class Claims {
 
   /** Without this record the run is as safe, but other members may not notice if it is interrupted. */
   async #recordStart(atMs: number, token: number): Promise<void> {
-    // A leading voter of 0.2.0 records no runs.
-    if (!this.known?.records) return;
     this.#recordedMs = Math.max(this.#recordedMs, atMs);
     await this.locks.recordRun(this.#key(), atMs, token, START_MS).catch(() => {});
   }
 
   async #recordEnd(atMs: number): Promise<void> {
-    if (atMs > this.#recordedMs) return;
-    try {
-      await this.locks.recordRun(this.#key(), atMs, 0);
-    } catch (error) {
-      if ((error as GossipError).code !== 'ERR_REFUSED') throw error;
-      // A voter of 0.2.0 leads now. It accepts a mark, which ends the run on the voters that know its start.
-      await this.#mark('-done', atMs);
-    }
+    if (atMs <= this.#recordedMs) await this.locks.recordRun(this.#key(), atMs, 0);
   }
 
   /** Makes a claim under the guard, and releases the guard unless the claim is granted. */
