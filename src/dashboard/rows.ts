@@ -27,7 +27,6 @@ const NOTES: Record<Unanswered['reason'], string | undefined> = {
   'no-response': 'no response',
   'wrong-key': 'different key',
   refused: 'refused to report',
-  older: 'older isogossip',
   go: 'Go library',
   dead: undefined,
 };

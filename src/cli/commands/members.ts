@@ -9,7 +9,7 @@ import type { Command } from '../command.js';
 import { cut } from '../table.js';
 
 const STATES = ['alive', 'suspect', 'left', 'dead'] as const;
-const LIBRARIES = { current: '', older: '(older isogossip)', go: '(Go)' };
+const LIBRARIES = { current: '', go: '(Go)' };
 const WATCH_MS = 1000;
 /** The table shows this many characters of metadata. */
 const METADATA_MAX = 200;

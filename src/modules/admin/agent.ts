@@ -156,7 +156,7 @@ export class Agent {
           sendDatagrams: () => this.#sendMarks(row, token, 'large'),
         }),
       );
-      return testLargePackets(all, { timeoutMs, bytes, downloads: true, clock: this.cluster.shell.options.ioClock });
+      return testLargePackets(all, { timeoutMs, bytes, clock: this.cluster.shell.options.ioClock });
     },
     events: ({ ageMsMax = Number.POSITIVE_INFINITY }) => {
       const nowMs = this.#host.clock.now();

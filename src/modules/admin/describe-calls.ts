@@ -70,9 +70,7 @@ function faultsOf({ calls, core, options }: Shell, avoided: AvoidedMember[], tak
   const starts = new Set(missing.map(({ tag }) => start(tag)));
   const isSimilar = (tag: string) => Number(starts.has(start(tag)));
   const tags = [...new Set(servers.flatMap((row) => row.tags))].sort().sort((a, b) => isSimilar(b) - isSimilar(a));
-  const name = core.self.metadata?.name;
   return {
-    name: typeof name === 'string' ? short(name) : undefined,
     missing: first(missing, (one) => ({ ...one, tag: one.tag && short(one.tag), request: short(one.request) })),
     tags: first(tags, short),
     tagCount: tags.length,

@@ -13,9 +13,8 @@ const PAGE_CHARS = 256 * 1024;
 const LISTED_MAX = 100;
 const HELD_MAX = 1000;
 
-export function libraryOf({ dialect, revision }: KnownMember): MemberInfo['library'] {
-  if (dialect === 'v1') return 'go';
-  return revision ? 'current' : 'older';
+export function libraryOf({ dialect }: KnownMember): MemberInfo['library'] {
+  return dialect === 'v1' ? 'go' : 'current';
 }
 
 export function describeMembers(

@@ -322,23 +322,19 @@ function absent(facts: Examination, explained: Set<string>, names: Names): Findi
   });
 }
 
-function versions({ members, reports, unanswered }: Examination, names: Names): Finding[] {
-  const older = ids(unanswered.filter(({ reason }) => reason === 'older'));
-  const running = new Set([...older, ...ids(reports)]);
+function versions({ members, reports }: Examination, names: Names): Finding[] {
+  const running = new Set(ids(reports));
   const reported = new Map(reports.map(({ id, version }) => [id, version]));
   const all = members.map(({ id, version }) => ({ id, version: reported.get(id) ?? version }));
   const [usual, ...unusual] = groupBy(
     all.filter(({ id, version }) => running.has(id) && version !== ''),
     ({ version }) => version,
   );
-  const findings = unusual.map((group): Finding => {
+  return unusual.map((group): Finding => {
     const [ours, theirs] = [group[0].version, usual?.[0].version];
     const message = `application version ${ours} runs on ${names(ids(group))}, and ${theirs} on ${names(ids(usual ?? []))}`;
     return { code: 'versions-differ', members: ids(group), message, fix: 'finish the rollout, or roll it back' };
   });
-  if (older.length === 0) return findings;
-  const message = `an older version of isogossip runs on ${names(older)}, where nothing can be checked`;
-  return [...findings, { code: 'versions-differ', members: older, message, fix: 'upgrade isogossip there' }];
 }
 
 function gateways({ reports }: Examination, names: Names): Finding[] {

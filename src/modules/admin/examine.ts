@@ -1,12 +1,11 @@
 /** Collects the facts for a diagnosis: every member's report and journal, each distinct view, and tests of paths. */
 import { unixMs } from '../../base/io-clock.js';
-import { sharesConnection } from './caller.js';
 import { type LargeTest, type PathTest, type Report, TARGETS_MAX, type Verdict } from './calls.js';
 import type { Examination, Path } from './diagnose.js';
 import { largeSender, randomId } from './frames.js';
-import { LARGE_BYTES, TOTAL_TIMEOUTS, testLargePackets } from './large-packets.js';
+import { TOTAL_TIMEOUTS } from './large-packets.js';
 import { RECENT_MS } from './reported.js';
-import { type AdminSession, type Entry, type MemberResponse, relay } from './session.js';
+import type { AdminSession, MemberResponse } from './session.js';
 import { groupBy } from './status.js';
 import type { MemberInfo, Unanswered } from './types.js';
 
@@ -16,8 +15,6 @@ const ALL_PATHS_MAX = 25;
 const NEIGHBORS = 4;
 /** The most member tables that are read. */
 const VIEWS_MAX = 16;
-/** The most members of version 0.2.0 whose paths the caller tests with large packets. */
-const RELAYS_MAX = 4;
 
 export async function examine(session: AdminSession): Promise<Examination> {
   const token = randomId();
@@ -65,7 +62,7 @@ export async function examine(session: AdminSession): Promise<Examination> {
   const { timeoutMs } = session;
   const probeOf = ({ id }: MemberInfo) => ({ token, targets: targets.get(id) ?? [], timeoutMs });
   const probes = await session.requestAll(responders, 'probe', probeOf, { timeoutMs: 2 * timeoutMs, triesDead: true });
-  const large = await probeLarge(session, token, probes.responses, found);
+  const large = await probeLarge(session, token, probes.responses);
   const last = await session.requestAll(responders, 'report', () => ({ token, callFaults: true }), { triesDead: true });
   const running = last.responses.map(({ member }) => member);
   const journals = await session.requestAll(running, 'events', () => ({ ageMsMax: RECENT_MS }), { triesDead: true });
@@ -121,7 +118,6 @@ async function probeLarge(
   session: AdminSession,
   token: string,
   probes: readonly MemberResponse<PathTest[]>[],
-  entries: readonly Entry[],
 ): Promise<Map<string, LargeTest[]>> {
   const { timeoutMs } = session;
   const reached = new Map(
@@ -130,32 +126,13 @@ async function probeLarge(
       result.flatMap(({ to, tcp }) => (tcp === 'ok' && to !== id ? to : [])),
     ]),
   );
-  const { responses, unanswered } = await session.requestAll(
+  const { responses } = await session.requestAll(
     probes.map(({ member }) => member),
     'probeLarge',
     ({ id }) => ({ token, targets: reached.get(id) ?? [], timeoutMs }),
     { timeoutMs: (TOTAL_TIMEOUTS + 1) * timeoutMs, triesDead: true },
   );
-  const tests = new Map(responses.map(({ member, result }) => [member.id, result]));
-
-  // Version 0.2.0 lacks that call, but relays large requests if they reach it.
-  const routes = new Map(entries.map(({ id, route }) => [id, route]));
-  const relays = unanswered
-    .filter(({ reason, address }) => reason === 'refused' && !address.split(' ').some(sharesConnection))
-    .sort((a, b) => Number(routes.has(b.id)) - Number(routes.has(a.id)));
-  const options = { timeoutMs, bytes: LARGE_BYTES, downloads: false, clock: session.clock };
-  const relayed = relays.slice(0, RELAYS_MAX).map(async (member) => {
-    const route = routes.get(member.id) ?? session.direct(member);
-    const target = (id: string) => ({
-      id,
-      hello: (args: object) => (id === member.id ? route : relay(route, { id }))({ op: 'hello', args }, timeoutMs),
-    });
-    const [own] = await testLargePackets([target(member.id)], options);
-    if (own?.upload === 'ok')
-      tests.set(member.id, await testLargePackets((reached.get(member.id) ?? []).map(target), options));
-  });
-  await Promise.all(relayed);
-  return tests;
+  return new Map(responses.map(({ member, result }) => [member.id, result]));
 }
 
 /** @param received - the senders whose datagrams each member has received. */

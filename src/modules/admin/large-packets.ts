@@ -6,7 +6,7 @@
 import type { Clock } from '../../base/clock.js';
 import { sleep } from '../../base/deadline.js';
 import type { GossipError } from '../../base/errors.js';
-import type { Arguments, LargeTest, Result, Verdict } from './calls.js';
+import type { Arguments, LargeTest, Verdict } from './calls.js';
 import { padding } from './frames.js';
 
 /** The size of the first transfer. Source: above Ethernet's MTU. */
@@ -37,8 +37,6 @@ export interface LargeOptions {
   readonly timeoutMs: number;
   /** The size of the largest transfer. */
   readonly bytes: number;
-  /** Whether to test large responses too. */
-  readonly downloads: boolean;
   readonly clock: Clock;
 }
 
@@ -63,10 +61,7 @@ export async function testLargePackets(targets: readonly Target[], options: Larg
     const sentUdp = (await sendDatagrams?.()) === true;
     const up = await start((bytes) => hello({ padding: padding(bytes) }).then(() => 'ok'));
     await sendDatagrams?.();
-    // Version 0.2.0 does not pad its responses.
-    const download: Send = async (responseBytes) =>
-      ((await hello({ responseBytes })) as Result<'hello'>).padding ? 'ok' : 'untested';
-    const down = options.downloads ? await start(download) : { verdict: 'untested' as const };
+    const down = await start((responseBytes) => hello({ responseBytes }).then(() => 'ok'));
     tests.push(
       Promise.all([up.verdict, down.verdict]).then(([upload, download]) => ({ to: id, upload, download, sentUdp })),
     );

@@ -221,7 +221,6 @@ function excuseOf(member: MemberInfo, triesDead: boolean): Pick<Unanswered, 'rea
   const { state, library } = member;
   if (state === 'dead' && !(triesDead && library === 'current')) return { reason: 'dead', message: 'it is dead' };
   if (library === 'go') return { reason: 'go', message: 'it runs the Go library, which has no admin requests' };
-  if (library === 'older') return { reason: 'older', message: 'it runs an older version without admin requests' };
   return undefined;
 }
 

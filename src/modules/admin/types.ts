@@ -8,8 +8,8 @@ export interface MemberInfo {
   readonly state: 'alive' | 'suspect' | 'left' | 'dead';
   /** The application version; empty if it has none. */
   readonly version: string;
-  /** `older` is an isogossip version without admin requests, and `go` is the Go library. */
-  readonly library: 'current' | 'older' | 'go';
+  /** `go` is the Go library. */
+  readonly library: 'current' | 'go';
   /** The id of its gateway, if it is a leaf. */
   readonly via?: string;
   readonly tags: readonly string[];
@@ -25,7 +25,7 @@ export interface MemberRef {
 
 /** A full member that gave no result. */
 export interface Unanswered extends MemberRef {
-  readonly reason: 'no-response' | 'wrong-key' | 'refused' | 'older' | 'go' | 'dead';
+  readonly reason: 'no-response' | 'wrong-key' | 'refused' | 'go' | 'dead';
   readonly message: string;
 }
 
