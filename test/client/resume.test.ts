@@ -1,7 +1,5 @@
 /** What a browser gets after a break in a busy channel. */
 import { expect, test } from 'vitest';
-import { TO_CLIENT } from '../../src/wire/client-packets.js';
-import { ScriptedClient } from './scripted.js';
 import { chat, clientWorld, range, record } from './world.js';
 
 async function start() {
@@ -39,15 +37,4 @@ test('a gap in a busy channel spares the quiet one', async () => {
   const { board, talk, miss } = await start();
   await miss(range(200).map(() => new Uint8Array(1000)));
   expect([board, talk]).toEqual([['GAP'], ['hello']]);
-});
-
-test('a client of 0.2.0 is sent no batches', async () => {
-  const { w, channels } = await start();
-  for (const data of range(3)) void channels.publish('board', chat, data);
-  const old = new ScriptedClient(w.servers[0].gateway, 'ben');
-  await w.h.clock.advance(0);
-  const position = channels.port && { epoch: channels.port.position().epoch, time: 1 };
-  old.say({ kind: 'subscribe', call: 1, subscription: 1, channel: 'board', position, presence: undefined });
-  await w.h.clock.advance(10);
-  expect(TO_CLIENT.decode(old.frame as Uint8Array)).toMatchObject({ kind: 'message', seq: 3 });
 });

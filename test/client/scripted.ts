@@ -1,5 +1,6 @@
 /** A client that sends what a test tells it to, on a socket that retains next to nothing. */
 
+import { CLIENT_REVISION } from '../../src/base/features.js';
 import type { Gateway } from '../../src/gateway/gateway.js';
 import type { WebSocketLike, WebSocketLikeEvent } from '../../src/transport/websocket/connection.js';
 import { TO_GATEWAY, type ToGateway } from '../../src/wire/client-packets.js';
@@ -17,7 +18,7 @@ export class ScriptedClient implements WebSocketLike {
   constructor(gateway: Gateway, ticket: string, secret = crypto.getRandomValues(new Uint8Array(16))) {
     gateway.accept(this, { headers: new Headers({ cookie: 'x'.repeat(4000) + ticket }) });
     this.#listeners.message?.({ type: 'message', data: 'isogossip 1 -' });
-    this.say({ kind: 'hello', secret, codec: 'msgpack', ticket });
+    this.say({ kind: 'hello', secret, codec: 'msgpack', ticket, revision: CLIENT_REVISION });
   }
 
   say(packet: ToGateway): void {

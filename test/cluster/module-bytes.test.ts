@@ -1,10 +1,8 @@
 /** Bytes between the instances of a module, and their acks. */
 import { expect, test } from 'vitest';
 import { ModuleHost } from '../../src/cluster/module-host.js';
-import { json } from '../../src/codec/json.js';
 import type { Cluster, MemberId } from '../../src/index.js';
 import { moduleMessage } from '../../src/modules/wire-types.js';
-import type { MemberRow } from '../../src/protocol/membership/row.js';
 import { Harness, pair } from '../support/cluster-harness.js';
 
 const FRAME = moduleMessage<{ f: Uint8Array }>('channelFrame');
@@ -62,20 +60,6 @@ test('one lazy ack covers many, and travels with a batch', async () => {
   expect(b.packets).toMatchObject({ batches: 1, bareAcks: 0 });
 });
 
-test('bytes that version 0.3.0 marks are acknowledged at once', async () => {
-  const { h, a, b } = await established();
-  const { framer } = a.host.cluster.shell;
-  const send = framer.send.bind(framer);
-  framer.send = (to, packet, ...rest) => {
-    if (packet.type === 'stream')
-      for (const one of packet.batch?.segments ?? []) Object.assign(one, { wantsAck: true });
-    send(to, packet, ...rest);
-  };
-  a.send(b.id, Uint8Array.of(1));
-  await h.clock.advance(20);
-  expect([b.received, a.waiting()]).toEqual([[[1]], 0]);
-});
-
 test('bytes that a busy receiver has not handled get no credit', async () => {
   const [h, a, b] = await pair();
   const [sender, receiver] = [open(a), open(b)];
@@ -87,19 +71,6 @@ test('bytes that a busy receiver has not handled get no credit', async () => {
   for (const run of waiting) run();
   await h.clock.advance(120);
   expect([sender.waiting(), receiver.received]).toEqual([0, [[1]]]);
-});
-
-test('a member of revision 2 gets the bytes through the codec', async () => {
-  const [h, a, b] = await pair({ codec: json() });
-  const [sender, receiver] = [open(a), open(b)];
-  const row = a.shell.core.members.get(b.id) as MemberRow;
-  row.traits = { ...row.traits, revision: 2 };
-  sender.send(b.id, Uint8Array.of(1, 255));
-  row.traits = { ...row.traits, revision: 3 };
-  sender.send(b.id, Uint8Array.of(2));
-  await h.clock.advance(20);
-  expect(receiver.received).toEqual([[1, 255], [2]]);
-  expect(sender.packets.payloadBytes).toBe('{"c":"one","f":"Af8="}'.length + 1);
 });
 
 test('bytes that cannot be sent are counted', async () => {
@@ -128,16 +99,4 @@ test('delayed acks to several peers each leave after 100 ms', async () => {
     waiting.push(senders.map((one) => one.waiting()));
   }
   expect(waiting.map(String)).toEqual(['1,1', '0,1', '0,0']);
-});
-
-test('small bytes never overtake large ones sent through the codec', async () => {
-  const [h, a, b] = await pair();
-  const [sender, receiver] = [open(a), open(b)];
-  const row = a.shell.core.members.get(b.id) as MemberRow;
-  row.traits = { ...row.traits, revision: 2 };
-  sender.send(b.id, new Uint8Array(300_000));
-  row.traits = { ...row.traits, revision: 3 };
-  sender.send(b.id, Uint8Array.of(2));
-  await h.clock.advance(1000);
-  expect(receiver.received.map(({ length }) => length)).toEqual([300_000, 1]);
 });

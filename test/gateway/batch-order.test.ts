@@ -1,7 +1,6 @@
 /** The messages that wait for a tick: nothing overtakes them, and every browser can read them. */
 import { expect, test } from 'vitest';
 import { TO_CLIENT } from '../../src/wire/client-packets.js';
-import { ScriptedClient } from '../client/scripted.js';
 import { ask, chat, clientWorld, range, record } from '../client/world.js';
 
 /** A client whose connection is busy, with a last message that waits. */
@@ -38,16 +37,4 @@ test('a move follows the messages that wait, and their position', async () => {
   await w.h.clock.advance(100);
   const kinds = ada.route.received.slice(before).map((frame) => TO_CLIENT.decode(frame).kind);
   expect(kinds.slice(0, 3)).toEqual(['messages', 'position', 'move']);
-});
-
-test('a client of 0.2.0 gets live messages unmerged', async () => {
-  const w = await clientWorld(1);
-  const [{ channels, gateway }] = w.servers;
-  const old = new ScriptedClient(gateway, 'ben');
-  await w.h.clock.advance(0);
-  old.say({ kind: 'subscribe', call: 1, subscription: 1, channel: 'room', position: undefined, presence: undefined });
-  await w.h.clock.advance(100);
-  for (const n of range(3)) void channels.publish('room', chat, n);
-  await w.h.clock.advance(20);
-  expect(TO_CLIENT.decode(old.frame as Uint8Array)).toMatchObject({ kind: 'message', seq: 3 });
 });

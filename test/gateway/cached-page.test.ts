@@ -39,7 +39,6 @@ test.each([
 });
 
 test.each([
-  { code: 1000, afterMs: 10, state: 'dead' },
   { code: 1000, afterMs: 6000, state: 'alive' },
   { code: 1006, afterMs: 10, state: 'alive' },
 ])('closed with $code, $afterMs ms after hiding: $state', async ({ code, afterMs, state }) => {

@@ -161,16 +161,6 @@ test('losing and regaining the read right emits gaps', async () => {
   expect(seen).toEqual(['GAP', 'GAP']);
 });
 
-test('a 0.2.0 client that resumes without read gets a gap', async () => {
-  const w = await world('authorizeChannel');
-  const browser = await w.visit('ada');
-  const position = { epoch: 1, time: 1 };
-  browser.call({ kind: 'subscribe', call: 1, subscription: 1, channel: 'room', position, presence: undefined });
-  await w.pass();
-  await w.finish(0, { write: true });
-  expect(browser.gotAsClient.map(({ kind }) => kind)).toContain('gap');
-});
-
 test('exceptions in onPublish and schemas are temporary', async () => {
   const broken = defineMessage('broken', { '~standard': { version: 1, vendor: 'test', validate: failing('bug') } });
   const onPublish: GatewayOptions['onPublish'] = ({ data }) =>

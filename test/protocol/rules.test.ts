@@ -220,13 +220,17 @@ test('requests announced messages sooner after a link ends', () => {
 test('behind a slow link, another peer is tried ever more rarely', () => {
   const core = coreWith(1, 2, 3);
   const name = (atMs: number) => ({ origin: idOf(3), messageId: hlcAt(atMs), hops: 1 });
-  const rest = { tag: '', reliable: true, messageType: 200, payload: new Uint8Array(1) };
+  const rest = { previous: 0n, tag: '', reliable: true, messageType: 200, payload: new Uint8Array(1) };
   const asked: bigint[][] = [];
   const pass = (untilMs: number, push?: (nowMs: number) => number) => {
     while (core.nowMs < untilMs) {
       const nowMs = core.nowMs + 10;
       const packets = push
-        ? give(core, { type: 'gossip', from: idOf(1), messages: [{ ...name(push(nowMs)), ...rest }] }, nowMs)
+        ? give(
+            core,
+            { type: 'relay', offset: 0, total: 0, from: idOf(1), messages: [{ ...name(push(nowMs)), ...rest }] },
+            nowMs,
+          )
         : sent(core.handle({ type: 'tick' }, nowMs));
       for (const packet of packets) if (packet.type === 'graft') asked.push(packet.messages.map((m) => m.messageId));
     }
@@ -248,7 +252,7 @@ test('behind a slow link, another peer is tried ever more rarely', () => {
 test('grafts after a link ends only if nothing is arriving', () => {
   const core = coreWith(1, 2, 3, 4);
   const name = (atMs: number) => ({ origin: idOf(4), messageId: hlcAt(atMs), hops: 1 });
-  const rest = { tag: '', reliable: true, messageType: 200, payload: new Uint8Array(1) };
+  const rest = { previous: 0n, tag: '', reliable: true, messageType: 200, payload: new Uint8Array(1) };
   const grafts: number[] = [];
   const look = (packets: readonly NativePacket[]) => {
     if (packets.some(({ type }) => type === 'graft')) grafts.push(core.nowMs);
@@ -257,7 +261,7 @@ test('grafts after a link ends only if nothing is arriving', () => {
     look(
       give(
         core,
-        { type: 'gossip', from: idOf(1), messages: [{ ...name(core.nowMs - 500), ...rest }] },
+        { type: 'relay', offset: 0, total: 0, from: idOf(1), messages: [{ ...name(core.nowMs - 500), ...rest }] },
         core.nowMs + 10,
       ),
     );

@@ -1,6 +1,7 @@
 /** A fake member for unit tests of protocol parts, with a manual clock, a table and a record of sent packets. */
 
 import { assert } from 'vitest';
+import { REVISION } from '../../src/base/features.js';
 import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { PRESETS } from '../../src/cluster/options.js';
 import type { Context } from '../../src/protocol/context.js';
@@ -15,7 +16,7 @@ export function recordOf(n: number, change: Partial<MemberRecord> = {}): MemberR
   const times = { incarnation: hlcAt(0), version: hlcAt(0) };
   const versions = { dialect: 'native', bilingual: false, protocolVersion: 1, applicationVersion: '' } as const;
   const said = { address: `m${n}`, tags: [], metadata: {}, metadataBytes: 0 };
-  return { id: idOf(n), state: 'alive', ...times, ...versions, ...said, ...change };
+  return { id: idOf(n), state: 'alive', ...times, ...versions, revision: REVISION, ...said, ...change };
 }
 
 /** A packet that a part has sent, and the addresses of its receivers. */

@@ -37,3 +37,14 @@ export function configOf(change: Partial<CoreConfig> = {}): CoreConfig {
 
 /** A core with id 0, started at monotonic 0. */
 export const oneCore = (change: Partial<CoreConfig> = {}): Core => new Core(configOf(change), 0);
+
+/** The terms in a gateway's welcome. */
+export const TERMS = {
+  messages: 200,
+  bytes: 2 ** 22,
+  payloadBytesMax: 2 ** 20,
+  metadataBytesMax: 2 ** 14,
+  payloadOption: 'payloadBytesMax',
+  frameBytesMax: 2 ** 22,
+  burst: { messages: 400, bytes: 2 ** 23 },
+};

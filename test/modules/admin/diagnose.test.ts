@@ -19,6 +19,18 @@ interface Faults {
   journals?: Record<string, JournalEntry[]>;
 }
 
+/** The kind that a member gives to a warning with this text. */
+function reasonOf(text: string): HealthReason {
+  const counter = /^dropped: ([\w.]+)/.exec(text)?.[1];
+  if (counter) return { kind: 'dropped', name: counter, text };
+  if (/^(authorize|authorizeChannel|policy|schema of .*) failed/.test(text)) return { kind: 'callback', text };
+  const name = /^\w+ "([^"]*)": /.exec(text)?.[1];
+  if (name !== undefined) return { kind: 'module', name, text };
+  if (/^the (seed|member at) .* another key/.test(text)) return { kind: 'key', text };
+  const isOfSeed = /^(could not join through the seed|waiting for the other seeds) /.test(text);
+  return { kind: isOfSeed ? 'seed' : 'problem', text };
+}
+
 /** A healthy cluster with some faults. */
 function facts({
   ids = ['a', 'b', 'c'],
@@ -38,6 +50,7 @@ function facts({
     ...{ allowsChanges: true, gateway: null, quorums: [], stores: [], doubts: [], unreachableJoiners: [], heard: [] },
     health: { status: 'connected', ready: true, reasons: [] },
     counters: {} as Report['counters'],
+    reasons: reports[id]?.health?.reasons.map(reasonOf) ?? [],
     ...reports[id],
   });
   const targets = ids.filter((id) => !away[id] || away[id] === 'no-response');
@@ -143,7 +156,6 @@ describe('names', () => {
     ['an unfinished key rotation', { reports: { b: { keys: ['k1', 'k2'] } } }, ['keys-differ b']],
     ['a member with another key', { away: { b: 'wrong-key' } }, ['keys-differ b']],
     ['another application version', { reports: { a: { version: '2' } } }, ['versions-differ a']],
-    ['an older library', { away: { c: 'older' } }, ['versions-differ c']],
     [
       'the missing voters of a quorum',
       { away: { b: 'dead', c: 'dead' }, reports: { a: election({ leader: 'b' }) } },

@@ -57,10 +57,6 @@ test('repeats a transfer that was lost by chance', async () => {
   expect(await run((up) => (up > 1200 && losses-- > 0 ? NEVER : 2))).toEqual(['ok ok']);
 });
 
-test('does not count a response without padding', async () => {
-  expect(await run(() => 2, { pads: false })).toEqual(['ok untested']);
-});
-
 test('tests 24 broken paths within its time limit', async () => {
   expect(await run((up, down) => (up + down > 1200 ? NEVER : 2), { count: 24 })).toEqual(
     Array(24).fill('failed failed'),

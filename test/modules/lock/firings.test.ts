@@ -46,7 +46,7 @@ describe('the table', () => {
   });
 
   test.each([300, 10_000])('keeps the runs of %i schedules in a snapshot', (count) => {
-    const [table, copy, old] = [new LockTable(), new LockTable(), new LockTable()];
+    const [table, copy] = [new LockTable(), new LockTable()];
     for (let n = 0; n < count; n++) {
       for (const kind of ['', '-done', '-skipped']) fire(table, T + 1, 'a', { schedule: `once${kind}/${n}` });
       table.apply({ type: 'run', schedule: `once/${n}`, atMs: T + 2, token: 7 }, termAt(T));
@@ -55,9 +55,6 @@ describe('the table', () => {
     copy.restore(snapshot);
     expect(copy.firings.latest('once/0')).toMatchObject({ doneMs: T + 1, skippedMs: T + 1, runs: [[T + 2, 7, 1]] });
     expect(copy.firings.latest('once-done/0')).toEqual({ atMs: T + 1 });
-    // A voter of 0.2.0 does not know the field `all`.
-    old.restore({ ...snapshot, firings: { ...snapshot.firings, all: undefined } });
-    expect(fire(old, T + 1, 'b', { schedule: 'once/0' })).toBe(count === 300 ? 'taken' : 'skipped');
   });
 
   test('never repeats a firing of a dropped schedule', () => {

@@ -255,27 +255,6 @@ test('members with another tombstoneMs compare as cheaply as others', () => {
 });
 
 describe('where two sides have not met for days', () => {
-  /** Two members on each side, which have forgotten the others, write and remove. */
-  function parted(group: Group): void {
-    group.set(0, 'of before');
-    group.run(2 * DAY_MS, HOUR_MS);
-    group.sides = [0, 0, 1, 1];
-    group.look();
-    group.delete(0, 'of before');
-    group.set(0, 'of one side');
-    group.set(2, 'of the other');
-    for (let day = 0; day < 5; day++) {
-      for (const place of [0, 2]) {
-        group.set(place, 'junk');
-        group.delete(place, 'junk');
-      }
-      group.run(DAY_MS, HOUR_MS);
-    }
-    group.sides = [0, 0, 0, 0];
-    group.look();
-    group.run(HOUR_MS, 10_000);
-  }
-
   test('reports a value resurrected after an unseen delete', () => {
     const group = new Group({}, {});
     group.run(60_000);
@@ -291,16 +270,6 @@ describe('where two sides have not met for days', () => {
     expect(group.get('k')).toEqual(['k', 'k']);
     expect(group.all[1]?.counters.cellsLate).toBe(1);
     expect(group.warnings).toEqual([expect.stringMatching(/^1 keys? .*tombstoneMs/)]);
-  });
-
-  test('all use the watermark while an old member is present', () => {
-    const group = new Group({}, {}, {}, {});
-    group.released = new Set([3]);
-    parted(group);
-    const roots = new Set(group.all.map(({ table }) => table.root.join()));
-    expect(roots.size).toBe(1);
-    expect(group.get('of before')).toEqual(Array(4).fill(undefined));
-    expect(group.all[0]?.vectors.allSee).toBe(false);
   });
 });
 
@@ -405,17 +374,6 @@ describe('a tombstone below the GC watermark', () => {
     group.run(60_000);
     const effects = group.handle(1, { type: 'asked', from: '0', what: 'put', message, ref: 1 });
     expect(effects).toContainEqual({ type: 'answer', ref: 1, message: { x: 0 } });
-  });
-
-  test('is confirmed by an older version that calls it refused', () => {
-    const group = withOldElement();
-    const [replica] = group.all as [Replica];
-    const handle = (input: Parameters<Replica['handle']>[0]) => replica.handle(input, group.nowMs, group.unixMs(0));
-    replica.raiseFloor(timeAt(START_MS + 1000));
-    const asks = handle({ type: 'write', write: remove, wanted: { acks: 1, timeoutMs: 2000, ref: 1 } });
-    const { to, ref } = asks.find((one) => one.type === 'ask' && one.what === 'put') as { to: string; ref: number };
-    const effects = handle({ type: 'answered', from: to, message: { x: 1 }, ref });
-    expect(effects).toContainEqual({ type: 'settled', ref: 1, error: undefined });
   });
 });
 
@@ -629,40 +587,13 @@ describe('while a listed member is absent', () => {
     expect([...group.get('old'), ...group.get('new')]).toEqual([undefined, undefined, 'new', 'new']);
   });
 
-  test.each([DAY_MS, 70_000])('its writes arrive although 0.1.0 has joined since (%i)', (tombstoneMs) => {
-    const group = new Group({ cellsMax: 16, tombstoneMs }, { tombstoneMs });
-    cutOff(group);
-    group.set(1, 'offline');
-    churn(group, 4);
-    Object.assign((group.all[0] as Replica).options.limits, { cellsMax: 100 });
-    group.released.add(2);
-    group.add({ tombstoneMs });
-    for (const place of [0, 2])
-      group.handle(place, { type: 'members', alive: [`${2 - place}`], all: ['1', `${2 - place}`] });
-    group.run(30_000);
-    group.sides = [0, 0, 0];
-    group.look();
-    group.run(60_000);
-    expect(group.get('offline')).toEqual(['offline', 'offline', 'offline']);
-  });
-
-  test.each(['unsaved', 'recent', 'beside 0.1.0'])('an expired entry stays if it is %s', (why) => {
+  test.each(['unsaved', 'recent'])('an expired entry stays if it is %s', (why) => {
     const group = new Group({ cellsMax: 1 }, {});
     if (why === 'unsaved') Object.assign((group.all[0] as Replica).options, { awaitsSave: () => true });
-    if (why === 'beside 0.1.0') group.released.add(1);
     cutOff(group);
     group.set(0, 'k', 1000);
     group.run(why === 'recent' ? 30_000 : 70_000);
     expect(() => group.set(0, 'new')).toThrow('full');
-  });
-
-  test('a member that may run 0.1.0 gets no unproven watermark', () => {
-    const group = new Group({ cellsMax: 16 }, {});
-    const [{ antiEntropy }] = group.all as [Replica];
-    cutOff(group);
-    const cutAt = timeAt(group.unixMs(0));
-    churn(group, 4);
-    expect(['1', 'unknown'].map((member) => antiEntropy.comparison(member).f > cutAt)).toEqual([true, false]);
   });
 
   test("a leaf's slow clock does not stop a full store", () => {

@@ -9,7 +9,7 @@ import type { Effect } from '../../../src/protocol/effect.js';
 import type { Core } from '../../../src/protocol/member.js';
 import { MEMBER_PACKETS } from '../../../src/wire/native/member-packets.js';
 import { decodePacket, encodePacket } from '../../../src/wire/native/packet-codec.js';
-import type { BroadcastMessage, NativePacket } from '../../../src/wire/packet.js';
+import type { ChainedMessage, NativePacket } from '../../../src/wire/packet.js';
 import { recordOf } from '../../support/fake-context.js';
 import { hlcAt, idOf, oneCore } from '../../support/one-core.js';
 
@@ -23,10 +23,10 @@ function coreOfThree(change: Parameters<typeof oneCore>[0] = {}): Core {
   return core;
 }
 
-function gossips(effects: readonly Effect[]): Extract<NativePacket, { type: 'gossip' }>[] {
+function gossips(effects: readonly Effect[]): Extract<NativePacket, { type: 'relay' }>[] {
   return effects.flatMap((effect) => {
     const packet = effect.type === 'send' ? (effect.packet as NativePacket) : undefined;
-    return packet?.type === 'gossip' ? [packet] : [];
+    return packet?.type === 'relay' ? [packet] : [];
   });
 }
 
@@ -67,18 +67,18 @@ test('rejects truncated bundles and reserved types', () => {
 test('counts a malformed bundle, and neither delivers nor relays it', () => {
   const core = coreOfThree();
   const hear = (payload: Uint8Array, nowMs: number) => {
-    const rest = { messageType: BUNDLE, hops: 0, reliable: false, tag: '', payload };
-    const message: BroadcastMessage = { origin: idOf(1), messageId: hlcAt(nowMs), ...rest };
-    const packet = { type: 'gossip', from: idOf(1), messages: [message] } as const;
+    const rest = { previous: 0n, messageType: BUNDLE, hops: 0, reliable: false, tag: '', payload };
+    const message: ChainedMessage = { origin: idOf(1), messageId: hlcAt(nowMs), ...rest };
+    const packet = { type: 'relay', offset: 0, total: 0, from: idOf(1), messages: [message] } as const;
     const effects = core.handle({ type: 'packet', packet, source: { reliable: true } }, nowMs);
     return effects
       .map((effect) => (effect.type === 'send' ? effect.packet.type : effect.type))
-      .filter((type) => type === 'message' || type === 'gossip');
+      .filter((type) => type === 'message' || type === 'relay');
   };
   const { payload } = pack([1, 2].map((n) => ({ messageType: 128 + n, payload: Uint8Array.of(n) })));
   expect(hear(payload.subarray(1), 100)).toEqual([]);
   expect(core.counted('packetsMalformed')).toBe(1);
-  expect(hear(payload, 200)).toEqual(['message', 'message', 'gossip']);
+  expect(hear(payload, 200)).toEqual(['message', 'message', 'relay']);
   expect(core.counted('broadcastsDelivered')).toBe(2);
   expect(core.counted('packetsMalformed')).toBe(1);
 });
@@ -88,11 +88,11 @@ test('bundles and packets respect a small frame limit', () => {
   const core = coreOfThree({ limits: { ...DEFAULT_LIMITS, frameBytesMax } });
   const packets: NativePacket[] = [];
   const nowMs = 100;
-  const pings: { seq: number; to: string | undefined }[] = [];
+  const receipts: NativePacket[] = [];
   const emit = core.emit.bind(core);
   core.emit = (effect) => {
-    if (effect.type === 'send' && effect.packet.type === 'ping')
-      pings.push({ seq: effect.packet.seq, to: effect.to[0] });
+    if (effect.type === 'send' && effect.packet.type === 'receipt')
+      receipts.push({ ...effect.packet, isRequest: false, from: idOf(1 + Number(effect.to[0] === 'm2')) });
     emit(effect);
   };
   for (let i = 0; i < 100; i++) {
@@ -100,23 +100,28 @@ test('bundles and packets respect a small frame limit', () => {
     packets.push(...gossips(core.handle({ type: 'broadcast', ...message }, nowMs)));
   }
   // Unbundled messages from another member.
-  const messages = Array.from({ length: 1000 }, (_, i): BroadcastMessage => {
-    const rest = { messageType: 128, hops: 0, reliable: false, tag: '', payload: Uint8Array.of(1) };
+  const messages = Array.from({ length: 1000 }, (_, i): ChainedMessage => {
+    const rest = { previous: 0n, messageType: 128, hops: 0, reliable: false, tag: '', payload: Uint8Array.of(1) };
     return { origin: idOf(1 + (i % 2)), messageId: hlcAt(90) + BigInt(i), ...rest };
   });
-  const packet = { type: 'gossip', from: idOf(1), messages } as const;
+  const packet = { type: 'relay', offset: 0, total: 0, from: idOf(1), messages } as const;
   packets.push(...gossips(core.handle({ type: 'packet', packet, source: { reliable: true } }, nowMs)));
   // This much data waits for a timer after its turn.
   packets.push(...gossips(core.handle({ type: 'turn-over' }, nowMs)));
   packets.push(...gossips(core.handle({ type: 'tick' }, nowMs + 1)));
-  // These members predate 0.2.0, and confirm packets by acknowledging a ping.
-  for (let ping = pings.shift(); ping; ping = pings.shift()) {
-    const ack = { type: 'ack', seq: ping.seq, from: idOf(1 + Number(ping.to === 'm2')), news: [] } as const;
+  for (let ack = receipts.shift(); ack; ack = receipts.shift()) {
     packets.push(...gossips(core.handle({ type: 'packet', packet: ack, source: { reliable: true } }, nowMs + 1)));
   }
-  const parts = packets.flatMap((one) => (one.type === 'gossip' ? one.messages.flatMap(unpack) : []));
-  expect(new Set(parts.filter(({ payload }) => payload.length === 1)).size).toBe(1000);
-  expect(parts.filter(({ payload }) => payload.length === 500)).toHaveLength(200);
+  const relays = packets.filter((one) => one.type === 'relay');
+  const messagesOut = relays.flatMap((one) => one.messages);
+  const bytesOf = (isOwn: boolean) =>
+    messagesOut.reduce(
+      (sum, { origin, payload }) => sum + (isOwn === (origin === core.self.id) ? payload.length : 0),
+      0,
+    );
+  expect(bytesOf(false)).toBeGreaterThanOrEqual(1000);
+  // Bundles may travel in pieces.
+  expect(bytesOf(true)).toBeGreaterThanOrEqual(2 * 100 * 500);
   const sizes = packets.map((one) => encodePacket(one, ENV).length);
   expect(Math.max(...sizes)).toBeLessThan(frameBytesMax);
 });
@@ -135,8 +140,14 @@ test('bundles the broadcasts of one turn, even after a pause', () => {
 
 test('rejects a bundle in an oversized packet', () => {
   const gossip = (messageType: number, bytes: number): NativePacket => {
-    const rest = { messageType, hops: 0, reliable: false, tag: '', payload: new Uint8Array(bytes) };
-    return { type: 'gossip', from: idOf(1), messages: [{ origin: idOf(1), messageId: hlcAt(1), ...rest }] };
+    const rest = { previous: 0n, messageType, hops: 0, reliable: false, tag: '', payload: new Uint8Array(bytes) };
+    return {
+      type: 'relay',
+      offset: 0,
+      total: 0,
+      from: idOf(1),
+      messages: [{ origin: idOf(1), messageId: hlcAt(1), ...rest }],
+    };
   };
   const decode = (packet: NativePacket) => decodePacket(encodePacket(packet, ENV), ENV);
   for (const packet of [gossip(128, 1_000_000), gossip(BUNDLE, 65_536)]) expect(() => decode(packet)).not.toThrow();

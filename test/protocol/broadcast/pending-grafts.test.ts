@@ -7,14 +7,13 @@ import { idOf } from '../../support/one-core.js';
 test.each([
   { peer: 'live', others: 'silent', seconds: 60 },
   { peer: 'live', others: 'refusing', seconds: 60 },
-  { peer: 'dead', others: 'silent', seconds: 10 },
-  { peer: 'released', others: 'silent', seconds: 10 },
+  { peer: 'dead', others: 'dead', seconds: 10 },
   { peer: 'refusing', others: 'refusing', seconds: 1 },
 ])('waits $seconds s for a $peer peer beside $others ones', ({ peer, others, seconds }) => {
   const context = fakeContext([1, 2], {});
   const row = context.row(1);
-  row.traits = { ...row.traits, revision: peer === 'released' ? undefined : 2 };
   if (peer === 'dead') row.state = 'dead';
+  if (others === 'dead') context.row(2).state = 'dead';
   const name = { origin: idOf(1), messageId: 1n };
   let lostMs = Number.NaN;
   const grafts: PendingGrafts = new PendingGrafts(context, {

@@ -44,7 +44,7 @@ function triangle(lost: (from: number, to: number) => boolean = () => false) {
   };
   const members = [make(0), make(1), make(2)] as const;
   const take = ({ context, tree }: (typeof members)[number], packet: NativePacket) => {
-    if (packet.type === 'gossip') tree.onGossip(packet, { reliable: true });
+    if (packet.type === 'relay') tree.onRelay(packet, { reliable: true });
     else if (packet.type === 'ihave') tree.onIHave(packet);
     else if (packet.type === 'graft') tree.onGraft(packet, context.members.get(packet.from) as never);
     else if (packet.type === 'prune') tree.onPrune(packet);
@@ -84,10 +84,10 @@ test('delivers once without a repair, directly or through a relay', () => {
 test('a duplicate prunes its link, leaving N - 1 links', () => {
   const { broadcast, delivered } = triangle();
   const first = broadcast(1n);
-  expect(first.filter((packet) => packet.endsWith('gossip'))).toHaveLength(4);
+  expect(first.filter((packet) => packet.endsWith('relay'))).toHaveLength(4);
   expect(first).toContain('1→2 prune');
   expect(first).toContain('2→1 prune');
-  expect(broadcast(2n).filter((packet) => packet.endsWith('gossip'))).toEqual(['0→1 gossip', '0→2 gossip']);
+  expect(broadcast(2n).filter((packet) => packet.endsWith('relay'))).toEqual(['0→1 relay', '0→2 relay']);
   expect(delivered).toEqual(['1 1', '2 1', '1 2', '2 2']);
 });
 
@@ -97,7 +97,7 @@ test('a graft recovers a lost message and repairs the tree', () => {
   broadcast(1n);
   cut = true;
   const repair = broadcast(2n);
-  expect(repair.filter((packet) => /^1→2|^2→1/.test(packet))).toEqual(['1→2 ihave', '2→1 graft', '1→2 gossip']);
+  expect(repair.filter((packet) => /^1→2|^2→1/.test(packet))).toEqual(['1→2 ihave', '2→1 graft', '1→2 relay']);
   // The link between 1 and 2 is now eager, so the next message needs no repair.
   expect(broadcast(3n)).not.toContain('2→1 graft');
   expect(delivered.filter((one) => one.startsWith('2'))).toEqual(['2 1', '2 2', '2 3']);

@@ -7,7 +7,7 @@ import type { Extensions, Omitted } from '../../../src/wire/packet.js';
 function setUp() {
   const core = { nowMs: 0, history: { knows: () => false } };
   const check = new GapCheck(core);
-  check.welcomed(100n, { tripMs: 0, awayMs: 0 });
+  check.welcomed(100n, { tripMs: 0, awayMs: 0 }, { missedMs: 0 });
   core.nowMs = 10_000;
   const welcome = (omitted: Partial<Omitted>, extensions: Extensions, awayMs = 0, incarnation = 200n) => {
     const list = { latest: [], completeMs: 1e6, wasSuspected: false, ...omitted };

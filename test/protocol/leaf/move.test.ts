@@ -4,7 +4,7 @@ import { NO_SUCCESSOR, OTHER, RENEWAL, type Reason, SUCCESSOR } from '../../../s
 import { createBye, createNotice } from '../../../src/protocol/bye.js';
 import { LeafCore } from '../../../src/protocol/leaf/leaf-core.js';
 import type { NativePacket } from '../../../src/wire/packet.js';
-import { configOf } from '../../support/one-core.js';
+import { configOf, TERMS } from '../../support/one-core.js';
 
 const GATEWAY = '018f0000-0000-7000-8000-000000000002';
 const URL = 'ws://gateway/';
@@ -20,7 +20,16 @@ function moving(packets: NativePacket[]) {
   const hear = (packet: NativePacket, address = URL) =>
     core.handle({ type: 'packet', packet, source: { reliable: true, address } }, core.nowMs);
   const admit = (address: string) => {
-    hear({ type: 'welcome', from: GATEWAY, pingIntervalMs: 5000, record: { ...core.self, via: GATEWAY } }, address);
+    hear(
+      {
+        type: 'welcome',
+        from: GATEWAY,
+        pingIntervalMs: 5000,
+        record: { ...core.self, via: GATEWAY },
+        extensions: { terms: TERMS, missedMs: 0 },
+      },
+      address,
+    );
     hear({ type: 'state', from: GATEWAY, records: [], last: true, whole: false }, address);
   };
   core.handle({ type: 'tick' }, 0);

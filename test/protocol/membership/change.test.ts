@@ -80,18 +80,3 @@ test('pulls the record when a delta exceeds metadataBytesMax', () => {
   expect(hear(core, change)).toBe(true);
   expect(core.members.get(WRITER)?.metadata).not.toHaveProperty('b');
 });
-
-test('pulls a record with full tags until it has a revision', () => {
-  const core = oneCore();
-  const tags = Array.from({ length: 64 }, (_, i) => `tag-${i}`);
-  const record = recordOf(1, { tags, revision: undefined, incarnation: hlcAt(-9), version: hlcAt(-9) });
-  const pullsUntil = (ms: number) =>
-    core.handle({ type: 'tick' }, ms).filter((e) => e.type === 'send' && e.packet.type === 'pull').length;
-  core.sync.applyUpdates([{ kind: 'record', record }], idOf(2));
-  expect(pullsUntil(150)).toBe(1);
-  core.sync.afterUpdates();
-  expect(Array.from({ length: 27 }, (_, i) => pullsUntil(200 + 50 * i))).toContain(1);
-  core.sync.applyUpdates([{ kind: 'record', record: { ...record, revision: 2 } }], WRITER);
-  core.sync.applyUpdates([{ kind: 'record', record }], idOf(2));
-  expect(core.members.get(WRITER)?.revision).toBe(2);
-});

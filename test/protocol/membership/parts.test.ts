@@ -228,6 +228,7 @@ describe('contacts', () => {
     const { context, contacts: one } = contacts();
     for (const [change, reason] of [
       [{ applicationVersion: 'old' }, 'too old'],
+      [{ revision: 6 }, 'the joining member runs isogossip before 0.9.0; upgrade it'],
       [{ protocolVersion: 2 }, 'incompatible protocol version: 2 != 1'],
       [{ cluster: { name: 'b', acceptUnnamed: false } }, 'cluster "b" does not accept members without a clusterName'],
       [{ metadata: undefined, metadataBytes: 5 }, expect.stringContaining('codec')],

@@ -16,9 +16,9 @@ function read(tags: string[]): unknown {
   return record;
 }
 
-test('writes hidden tags in the order that 0.2.0 reads', () => {
+test('writes hidden tags, and no r2', () => {
   const record = { ...FIELDS, tags: ['api'] } as unknown as MemberRecord;
-  expect(withHiddenTags(record, DEFAULT_LIMITS)).toEqual(['api', ...TAGS]);
+  expect(withHiddenTags(record, DEFAULT_LIMITS)).toEqual(['api', ...[1, 2, 4, 0, 5].map((i) => TAGS[i])]);
 });
 
 test('reads hidden tags at any position', () => {

@@ -31,7 +31,6 @@ const segments = fc
     status: sometimes(fc.constant('failed' as const)),
     missing: sometimes(fc.nat(5)),
     payload: fc.uint8Array({ maxLength: 200, size: 'max' }),
-    wantsAck: sometimes(fc.constant(true)),
   })
   .map(({ type, status = 'ok' as const, missing = 0, ...rest }): Segment => {
     const code = rest.kind === 'reply' ? status : rest.kind === 'message' || rest.kind === 'request' ? type : 0;

@@ -20,12 +20,14 @@ const newEnv = (): NativeEnv => ({
   packets: MEMBER_PACKETS,
 });
 const gossip = (payload: Uint8Array): NativePacket => ({
-  type: 'gossip',
+  type: 'relay',
+  offset: 0,
+  total: 0,
   from: origin,
-  messages: [{ origin, messageId: 1n, messageType: 129, hops: 1, reliable: true, tag: '', payload }],
+  messages: [{ origin, previous: 0n, messageId: 1n, messageType: 129, hops: 1, reliable: true, tag: '', payload }],
 });
 const payloadOf = (frame: Uint8Array, env: NativeEnv) => {
-  const packet = decodeNativeFrame(frame, env) as Extract<NativePacket, { type: 'gossip' }>;
+  const packet = decodeNativeFrame(frame, env) as Extract<NativePacket, { type: 'relay' }>;
   return packet.messages[0]?.payload as Uint8Array;
 };
 

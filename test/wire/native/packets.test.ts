@@ -160,7 +160,6 @@ const packet: fc.Arbitrary<NativePacket> = fc.oneof(
     whole: fc.boolean(),
   }),
   fc.record({ type: type('pull'), from: id, ids: fc.array(id, { maxLength: 50 }) }),
-  fc.record({ type: type('gossip'), from: id, messages: fc.array(fc.record(gossiped), { maxLength: 5 }) }),
   fc.record({ type: type('message'), ...addressed }),
   fc.record({ type: type('request'), ...addressed }),
   fc.record({
@@ -327,7 +326,6 @@ test('rejects an impossible count before allocating anything', () => {
     ['news', 2, []],
     ['state', 3, [0, 0]],
     ['pull', 4, []],
-    ['gossip', 21, []],
     ['ihave', 24, []],
     ['graft', 25, []],
     ['relay', 29, [0, 0]],

@@ -12,12 +12,12 @@ test('a short message and its ack skip the stream', () => {
   expect([routes(hubs.deliver()), isConfirmed()]).toEqual([['0 direct', '1 direct'], true]);
 });
 
-test('one packet serves eight hubs, and none that is older', () => {
-  const hubs = new Hubs(11, 1);
+test('one packet serves eight hubs', () => {
+  const hubs = new Hubs(11);
   hubs.publish(0, 'ada');
   const direct = hubs.sent.filter(({ isDirect }) => isDirect);
-  expect([direct.length, new Set(direct.map(({ data }) => data)).size]).toEqual([9, 2]);
-  expect(hubs.deliver().filter(({ to, isDirect }) => to === 10 && isDirect)).toEqual([]);
+  expect([direct.length, new Set(direct.map(({ data }) => data)).size]).toEqual([10, 2]);
+  hubs.deliver();
   expect(hubs.messages).toEqual(Array(11).fill([1]));
 });
 
