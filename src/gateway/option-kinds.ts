@@ -17,7 +17,6 @@ export const GATEWAY_OPTION_KINDS = {
   limits: 'object',
   policy: 'object',
   gatewayConnectionsMax: 'positive',
-  leavesMax: 'positive',
   memoryBytesMax: 'positive',
   pingIntervalMs: 'positive',
   batchMs: 'positive',

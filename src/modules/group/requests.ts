@@ -50,15 +50,11 @@ export type GroupAnswer<A> =
   | {
       readonly member: Member;
       readonly response: A;
-      /** @deprecated Use `response`. */
-      readonly answer: A;
       readonly error?: undefined;
     }
   | {
       readonly member: Member;
       readonly response?: undefined;
-      /** @deprecated Use `response`. */
-      readonly answer?: undefined;
       readonly error: GossipError;
     };
 
@@ -125,7 +121,7 @@ export class GroupRequests {
         checkLogin();
         const response = await call.attempt(member, options);
         call.succeeded();
-        responses[index] = { member, response, answer: response };
+        responses[index] = { member, response };
       } catch (error) {
         call.failed(error);
         const isOfMember = isOf(error, ...UNAVAILABLE, 'ERR_REFUSED', 'ERR_HANDLER', 'ERR_INVALID_DATA');

@@ -21,8 +21,6 @@ export interface QuorumEvents<Command, Result> {
   leadership: {
     readonly now: Leadership | undefined;
     readonly previous: Leadership | undefined;
-    /** @deprecated Use `previous`. */
-    readonly before: Leadership | undefined;
   };
   /** The local state machine applied a command. Emitted only on voters. */
   applied: { readonly command: Command; readonly result: Result; readonly index: number; readonly term: number };
