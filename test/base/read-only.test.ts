@@ -84,7 +84,7 @@ describe('values of a store', () => {
     const late = await harness.member();
     await harness.within(late.join('m1'), 5000);
     const newcomer = await createStore(late, { clock: harness.clock });
-    await harness.within(newcomer.ready, 10_000);
+    await harness.within(newcomer.whenReady(), 10_000);
     for (const store of [here, there, newcomer]) {
       expect(store.get('k')).toEqual(told());
       expect(store.get('bytes')).toEqual(told().key);

@@ -13,7 +13,7 @@ import { createElection, type Election } from '../../src/modules/election/index.
 import { createDataGroup, createGroup, type Group } from '../../src/modules/group/index.js';
 import { createLocks, type Locks } from '../../src/modules/lock/index.js';
 import { createQuorum } from '../../src/modules/quorum/index.js';
-import { fileStorage } from '../../src/modules/store/file.node.js';
+import { storeFile } from '../../src/modules/store/file.node.js';
 import { indexedDbStorage } from '../../src/modules/store/indexed-db.js';
 import { createStore, type Store } from '../../src/modules/store/store.js';
 import { createSimulation } from '../../src/testing/index.js';
@@ -84,12 +84,12 @@ describe('an error names the option and the fix', () => {
       'option tombstoneMs is the string "9"; it must be',
       () => createStore(cluster, { name: 'b', tombstoneMs: any('9') }),
     ],
-    ['option path is missing or empty', () => fileStorage({ path: '' })],
-    ['option path is ~/x.store: ~ is not expanded', () => fileStorage({ path: '~/x.store' })],
+    ['option path is missing or empty', () => storeFile({ path: '' })],
+    ['option path is ~/x.store: ~ is not expanded', () => storeFile({ path: '~/x.store' })],
     ['option rememberPeers is ~/peers.json: ~ is not expanded', () => startWith('~/peers.json')],
     ['option rememberPeers.load is undefined; it must be a function', () => startWith(any(new URL('file:///peers')))],
     ['--key-file is ~/key: ~ is not expanded', () => readArgs(['member', '--key-file=~/key'])],
-    ['option file is unknown; valid names: path, sync', () => fileStorage(any({ file: 'x' }))],
+    ['option file is unknown; valid names: path, sync', () => storeFile(any({ file: 'x' }))],
     ['option name is missing or empty', () => indexedDbStorage({ name: '' })],
     ['option timeout is unknown; did you mean timeoutMs?', () => locks.acquire('l', any({ timeout: 5 }))],
     [

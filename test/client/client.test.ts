@@ -44,7 +44,7 @@ test('a message reaches every subscription except its own', async () => {
 test('subscribe, unsubscribe and subscribe at once leave one subscription', async () => {
   const w = await clientWorld(1);
   const ada = w.client('ada');
-  await w.wait(ada.ready());
+  await w.wait(ada.whenReady());
   const aborted = new AbortController();
   const first = ada.subscribe('room', { presence: 1, signal: aborted.signal });
   aborted.abort();
@@ -93,7 +93,7 @@ test('the status follows the connection', async () => {
   const statuses: string[] = [];
   ada.on('status', failing('a broken handler'));
   ada.on('status', ({ status }) => statuses.push(status));
-  await w.wait(ada.ready());
+  await w.wait(ada.whenReady());
   const { id } = ada;
   ada.route.socket.terminate();
   await w.h.clock.advance(1000);
@@ -116,7 +116,7 @@ test('a refused client reports why, and retries at the next call', async () => {
 test('a call that times out names the connection problem', async () => {
   const w = await clientWorld(1);
   const ada = w.client('ada', 0, { ticket: failing('login is down') });
-  await expect(w.wait(ada.ready())).rejects.toEqual(code('ERR_UNREACHABLE', /login is down/));
+  await expect(w.wait(ada.whenReady())).rejects.toEqual(code('ERR_UNREACHABLE', /login is down/));
   await expect(w.wait(ada.subscribe('room', { timeoutMs: 500 }))).rejects.toEqual(code('ERR_TIMEOUT', /login is down/));
 });
 
@@ -127,7 +127,7 @@ test('a gateway without channels reports the cause', async () => {
 
 test('a client needs the codec of the cluster', async () => {
   const w = await clientWorld(2, {}, { codec: json() });
-  await expect(w.wait(w.client('ada').ready())).rejects.toEqual(code('ERR_REFUSED', /codec/));
+  await expect(w.wait(w.client('ada').whenReady())).rejects.toEqual(code('ERR_REFUSED', /codec/));
   const seen = record(await w.wait(w.client('ben', 1, { codec: json() }).subscribe('room')));
   const room = await w.wait(w.client('ada', 0, { codec: json() }).subscribe('room'));
   await w.wait(room.publish(chat, { text: 'hello' }));

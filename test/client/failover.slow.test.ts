@@ -162,7 +162,7 @@ test('no request fails while a busy gateway admits slowly', async () => {
   });
   for (const { cluster } of w.servers) cluster.handle(ask, () => 'done');
   const clients = range(150).map((at) => w.client(`user${at}`));
-  await w.wait(Promise.all(clients.map((client) => client.ready())));
+  await w.wait(Promise.all(clients.map((client) => client.whenReady())));
   const statuses: string[] = [];
   for (const client of clients) client.on('status', ({ status }) => statuses.push(status));
   const stopped = w.stop(w.servers[0]);
@@ -192,7 +192,7 @@ test('frozen clients do not keep others from moving', async () => {
   const w = await clientWorld(2);
   for (const at of range(100)) new ScriptedClient(w.servers[0].gateway, `frozen${at}`);
   const ada = w.client('ada');
-  await w.wait(ada.ready());
+  await w.wait(ada.whenReady());
   const stopped = w.stop(w.servers[0]);
   await w.h.until(() => ada.route.connections === 2, 3000);
   await w.wait(stopped, 8000);

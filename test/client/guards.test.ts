@@ -1,6 +1,8 @@
 /** Rules that must hold however a browser connects, and whenever its packets arrive. */
-import { expect, expectTypeOf, test } from 'vitest';
-import type { ChannelUser, GatewayOptions, LeafLimits, LeafPolicy } from '../../src/gateway/gateway.js';
+
+import { expect, test } from 'vitest';
+import { CLIENT_REVISION } from '../../src/base/features.js';
+import type { ChannelUser, GatewayOptions, LeafPolicy } from '../../src/gateway/gateway.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { TO_GATEWAY } from '../../src/wire/client-packets.js';
 import { code } from '../support/cluster-harness.js';
@@ -57,7 +59,7 @@ test('a guest cannot appear as a user by choosing its id', async () => {
 
 test('a second hello ends the connection', async () => {
   const client = await scripted(await clientWorld(1), 'eve');
-  client.say({ kind: 'hello', secret: new Uint8Array(1_000_000), codec: '', ticket: '' });
+  client.say({ kind: 'hello', secret: new Uint8Array(1_000_000), codec: '', ticket: '', revision: CLIENT_REVISION });
   expect(client.closeCode).toBe(4029);
 });
 
@@ -71,7 +73,7 @@ test('a connection that stays open after its goodbye is closed', async () => {
 test('a late hello of an abandoned attempt loses nothing', async () => {
   const w = await clientWorld(1);
   const ada = w.client('ada');
-  await w.wait(ada.ready());
+  await w.wait(ada.whenReady());
   const sent: Uint8Array[] = [];
   const { accept } = w.servers[0].gateway;
   w.servers[0].gateway.accept = (socket, info) => {
@@ -101,8 +103,7 @@ test('one user cannot take all presence entries of a channel', async () => {
   expect(outcomes.at(-1)).toEqual({ status: 'rejected', reason: code('ERR_OVERLOADED', /100 presence entries/) });
 });
 
-test('limits take names, and LeafLimits still has numbers', async () => {
-  expectTypeOf<LeafLimits['types']>().toEqualTypeOf<readonly number[] | undefined>();
+test('limits.types takes names and numbers', async () => {
   const limits: GatewayOptions['limits'] = { types: ['chat', 200] };
   const w = await clientWorld(1, { limits });
   await expect(w.wait(w.client('ada').request(ask, 1))).rejects.toEqual(code('ERR_REFUSED', /limits.types/));

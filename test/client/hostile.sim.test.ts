@@ -1,5 +1,7 @@
 /** A client that sends arbitrary packets, beside the clients of another tenant. */
+
 import { expect, test } from 'vitest';
+import { CLIENT_REVISION } from '../../src/base/features.js';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { Generator } from '../../src/protocol/random.js';
 import { TO_CLIENT, TO_GATEWAY, type ToGateway } from '../../src/wire/client-packets.js';
@@ -49,7 +51,7 @@ test.each(SEEDS)('no byte of one tenant reaches the other, seed %i', async (seed
   const secret = new Uint8Array(16).fill(7);
   const original = crypto.getRandomValues;
   crypto.getRandomValues = (() => secret) as never;
-  const ready = victims[0].ready();
+  const ready = victims[0].whenReady();
   crypto.getRandomValues = original;
   await w.wait(ready);
   const rooms = await w.wait(Promise.all(victims.map((one) => one.subscribe('GOOD:room', { presence: 'GOOD state' }))));
@@ -57,7 +59,7 @@ test.each(SEEDS)('no byte of one tenant reaches the other, seed %i', async (seed
 
   const codec = msgpack();
   const writer = new Writer();
-  const hello: ToGateway = { kind: 'hello', secret, codec: codec.name, ticket: 'evil/eve' };
+  const hello: ToGateway = { kind: 'hello', secret, codec: codec.name, ticket: 'evil/eve', revision: CLIENT_REVISION };
   const { route, accept } = w.route(0);
   let [socket] = socketPair();
   let position = { epoch: 1, time: 0 };

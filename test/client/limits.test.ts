@@ -10,13 +10,13 @@ const TOO_MANY = /limits.connectionsPerUserMax is 2/;
 test("a user's clients and leaves share a connection limit", async () => {
   const w = await clientWorld(1, { limits: { connectionsPerUserMax: 2 } });
   const [first, third] = [w.client('ada'), w.client('ada')];
-  await w.wait(first.ready());
+  await w.wait(first.whenReady());
   await w.leaf('ada');
-  await expect(w.wait(third.ready())).rejects.toEqual(code('ERR_REFUSED', TOO_MANY));
+  await expect(w.wait(third.whenReady())).rejects.toEqual(code('ERR_REFUSED', TOO_MANY));
   await expect(w.leaf('ada')).rejects.toThrow(TOO_MANY);
-  await w.wait(w.client('ben').ready());
+  await w.wait(w.client('ben').whenReady());
   await w.wait(first.close());
-  await w.wait(third.ready());
+  await w.wait(third.whenReady());
 });
 
 test('a user has 256 connections by default', async () => {
@@ -35,12 +35,12 @@ test('a user at the connection limit can renew a ticket', async () => {
     }),
   });
   const ada = w.client('ada');
-  await w.wait(ada.ready());
+  await w.wait(ada.whenReady());
   const statuses: string[] = [];
   ada.on('status', ({ status }) => statuses.push(status));
   await w.h.until(() => ada.route.connections > 2, 10_000);
   expect(statuses).toEqual([]);
-  await expect(w.wait(w.client('ada').ready())).rejects.toEqual(code('ERR_REFUSED'));
+  await expect(w.wait(w.client('ada').whenReady())).rejects.toEqual(code('ERR_REFUSED'));
 });
 
 test('repeated replays are delayed for that user only', async () => {

@@ -1,62 +1,54 @@
-/** Recommended and deprecated names do the same, and the short forms of calls work. */
+/** The names of options and events, and the short forms of calls. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect, defineRequest } from '../../src/client/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { createElection } from '../../src/modules/election/index.js';
 import { createGroup } from '../../src/modules/group/index.js';
-import { DEFAULT_STORE_LIMITS, resolveStoreOptions } from '../../src/modules/store/options.js';
+import { resolveStoreOptions } from '../../src/modules/store/options.js';
 import { createStore } from '../../src/modules/store/store.js';
 import { clientWorld } from './world.js';
 
 const time = defineRequest<void, number>('time');
 
-test.each([
-  [{ writesPerS: 5, remoteWritesPerS: 6 }],
-  [{ writesPerSecond: 5, toldPerSecond: 6 }],
-  [{ ...DEFAULT_STORE_LIMITS, writesPerS: 5, toldPerSecond: 6 }],
-  [{ ...DEFAULT_STORE_LIMITS, writesPerSecond: 5, remoteWritesPerS: 6 }],
-])('a store takes its rates by either name: %#', (limits) => {
+test('a store takes its rates from the option limits', () => {
+  const limits = { writesPerS: 5, remoteWritesPerS: 6 };
   expect(resolveStoreOptions({ limits }).limits).toMatchObject({ writesPerS: 5, remoteWritesPerS: 6 });
 });
 
-test.each(['storage', 'persistence'])('a store saves to its option %s', async (option) => {
+test('a store saves to its option storage', async () => {
   const w = await clientWorld(1);
   const storage = { open: async () => [], save: vi.fn(async () => {}), close: async () => {} };
-  const store = await createStore(w.servers[0].cluster, { [option]: storage });
-  expect(store.whenReady()).toBe(store.ready);
+  const store = await createStore(w.servers[0].cluster, { storage });
   await store.set('key', 1);
   await w.wait(store.flush());
   expect(storage.save).toHaveBeenCalled();
 });
 
-test.each(['gatewayConnectionsMax', 'leavesMax'])('%s limits the clients of a gateway', async (option) => {
-  const w = await clientWorld(1, { [option]: 1 });
+test('gatewayConnectionsMax limits the clients of a gateway', async () => {
+  const w = await clientWorld(1, { gatewayConnectionsMax: 1 });
   await w.wait(w.client('ada').whenReady());
   await expect(w.wait(w.client('ben').whenReady())).rejects.toThrow(/full/);
 });
 
-test('groups and elections report changes under both names', async () => {
+test('groups and elections report changes with the event change', async () => {
   const w = await clientWorld(2);
   const [{ cluster }, { cluster: other }] = w.servers;
   const seen: string[] = [];
   const group = createGroup(cluster);
   group.on('change', ({ member }) => seen.push(`change ${member.metadata.load}`));
-  group.on('changed', ({ member }) => seen.push(`changed ${member.metadata.load}`));
   other.setMetadata({ load: 1 });
   await w.h.clock.advance(2000);
-  expect(seen).toEqual(['change 1', 'changed 1']);
+  expect(seen).toEqual(['change 1']);
   other.handle(time, () => 7);
-  expect(await w.wait(group.request(time))).toMatchObject([{ response: 7, answer: 7 }]);
+  expect(await w.wait(group.request(time))).toMatchObject([{ response: 7 }]);
 
   const election = await w.wait(createElection(cluster, { name: 'one', voters: [cluster.address] }), 60_000);
-  const [current, deprecated]: [unknown[], unknown[]] = [[], []];
+  const current: unknown[] = [];
   election.on('change', ({ leader, previous }) => current.push([leader?.token, previous?.token]));
-  election.on('changed', ({ leader, before }) => deprecated.push([leader?.token, before?.token]));
   await w.h.clock.advance(20_000);
   const token = election.leader?.token;
   await w.wait(election.resign(), 20_000);
   expect(current).toContainEqual([undefined, token]);
-  expect(current).toEqual(deprecated);
 });
 
 test('await using ends a subscription and a client', async () => {

@@ -160,7 +160,7 @@ test('requests of the former user are not sent', async () => {
   const callers: unknown[] = [];
   w.servers[0].cluster.handle(ask, ({ from }) => callers.push(from.user));
   const client = w.client('');
-  await w.wait(client.ready());
+  await w.wait(client.whenReady());
   user = 'ben';
   client.route.socket.terminate();
   await w.h.clock.advance(0);
@@ -171,8 +171,8 @@ test('requests of the former user are not sent', async () => {
 test('an exception in authorize is a temporary refusal', async () => {
   const w = await clientWorld(1, { authorize: ({ ticket }) => ticket === 'ada' && Promise.reject(new Error('down')) });
   const [ada, eve] = [w.client('ada'), w.client('eve')];
-  await expect(w.wait(ada.ready())).rejects.toMatchObject({ code: 'ERR_REFUSED', temporary: true });
-  await expect(w.wait(eve.ready())).rejects.toMatchObject({ code: 'ERR_REFUSED', temporary: false });
+  await expect(w.wait(ada.whenReady())).rejects.toMatchObject({ code: 'ERR_REFUSED', temporary: true });
+  await expect(w.wait(eve.whenReady())).rejects.toMatchObject({ code: 'ERR_REFUSED', temporary: false });
   expect([ada.status, eve.status]).toEqual(['refused', 'refused']);
   await expect(w.leaf('ada')).rejects.toMatchObject({ code: 'ERR_JOIN_REJECTED', temporary: true });
   await expect(w.leaf('eve')).rejects.toMatchObject({ code: 'ERR_JOIN_REJECTED', temporary: false });

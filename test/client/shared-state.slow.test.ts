@@ -205,7 +205,7 @@ test('a replica that is loading its store shows nothing', async () => {
   const open = () => new Promise<never>((resolve) => (load = () => resolve({ cells: [] } as never)));
   const source = new Source();
   const { cluster } = await w.addServer({ sharedState: () => source });
-  void createStore(cluster, { persistence: { open, save: async () => {}, close: async () => {} } as never }).catch(
+  void createStore(cluster, { storage: { open, save: async () => {}, close: async () => {} } as never }).catch(
     () => {},
   );
   const { seen } = await w.wait(w.client('ada').subscribe('room').then(follow));

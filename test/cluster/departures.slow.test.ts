@@ -233,7 +233,7 @@ test('a departed sender never owns keys of a ring', async () => {
   await h.clock.advance(10);
   const record = { ...toRecord(self, true), state: 'dead' } as const;
   const receive = (packet: NativePacket) => a.shell.input({ type: 'packet', packet, source: { reliable: true } });
-  void receive({ type: 'gossip', from: b.id, messages: tree.cache.all() });
+  void receive({ type: 'relay', offset: 0, total: 0, from: b.id, messages: tree.cache.all() });
   void receive({ type: 'news', from: b.id, news: [{ kind: 'record', record }] });
   expect(seen).toEqual(['alive', 2, 'last', 'dead', 2]);
 });

@@ -133,7 +133,7 @@ describe('leave()', () => {
     const [h, a] = await alone();
     const saved = new Set<string>();
     let isClosed = false;
-    const persistence: StorePersistence = {
+    const storage: StorePersistence = {
       open: async () => [],
       save: async ({ put }) => {
         await new Promise<void>((resolve) => h.clock.schedule(200, resolve));
@@ -143,7 +143,7 @@ describe('leave()', () => {
         isClosed = true;
       },
     };
-    const store = await createStore(a, { persistence });
+    const store = await createStore(a, { storage });
     for (let n = 0; n < 20; n++) await store.set(`order-${n}`, n);
     if (closesFirst) void store.close();
     expect(
@@ -299,7 +299,7 @@ describe('modules', () => {
     const elections = await h.within(Promise.all(clusters.map((one) => createElection(one, options))), 5000);
     await h.until(() => elections[3]?.leader !== undefined, 5000);
     const changes: unknown[] = [];
-    elections[3]?.on('changed', (change) => changes.push(change));
+    elections[3]?.on('change', (change) => changes.push(change));
     await h.clock.advance(20 * LEASE_MS);
     expect(changes).toEqual([]);
     expect(clusters.map((one) => one.stats().handlersFailed)).toEqual([0, 0, 0, 0]);

@@ -1,13 +1,13 @@
 /** `expiresAt` and `gateway.disconnect`. */
 import { describe, expect, test } from 'vitest';
-import { type Admission, createGateway, type LeafRequest } from '../../src/gateway/gateway.js';
+import { type Admission, type ConnectionRequest, createGateway } from '../../src/gateway/gateway.js';
 import { defineMessage } from '../../src/index.js';
 import { code } from '../support/cluster-harness.js';
 import { gatewayWorld } from './world.js';
 
 const chat = defineMessage<number>('chat');
 const expose = [{ message: chat, direct: true }];
-const byTicket = ({ ticket }: LeafRequest) => ({ user: ticket });
+const byTicket = ({ ticket }: ConnectionRequest) => ({ user: ticket });
 
 describe('disconnect', () => {
   test('ends all connections of a user at every gateway', async () => {

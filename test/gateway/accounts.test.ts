@@ -26,7 +26,7 @@ async function world(kind: 'client' | 'leaf', options: GatewayOptions = {}, memb
       return { route, request: (data: unknown) => leaf.request(cluster.id, ask, data), channels };
     }
     const client = w.client(user);
-    await w.wait(client.ready());
+    await w.wait(client.whenReady());
     return { route: client.route, request: (data: unknown) => client.request(ask, data), channels: client };
   };
   return { ...w, cluster, running, open };

@@ -26,7 +26,7 @@ test.each(['client', 'leaf'])('a %s has each slow handler timed before the next'
   cluster.handle(ask, () => ++handled);
   const eve = kind === 'leaf' ? await w.leaf('eve') : w.client('eve');
   const request = () => ('leaf' in eve ? eve.leaf.request(cluster.id, ask, 0) : eve.request(ask, 0));
-  if ('ready' in eve) await w.wait(eve.ready());
+  if ('whenReady' in eve) await w.wait(eve.whenReady());
   eve.route.socket.peer?.hold();
   const calls = range(20).map(request);
   await w.h.clock.advance(20);
@@ -57,7 +57,7 @@ test('requests just before a goodbye still run', async () => {
   const handler = vi.fn();
   w.servers[0].cluster.handle(ask, handler);
   const ada = w.client('ada');
-  await w.wait(ada.ready());
+  await w.wait(ada.whenReady());
   ada.route.socket.peer?.hold();
   for (const n of range(20)) ada.request(ask, n).catch(() => {});
   await w.h.clock.advance(20);

@@ -21,7 +21,7 @@ test('logs each cause of authorize and authorizeChannel once', async () => {
   const ada = w.client('ada');
   for (const cause of ['one', 'two', 'one']) {
     const other = w.client(cause);
-    await w.wait(other.ready().catch(ignore));
+    await w.wait(other.whenReady().catch(ignore));
     await w.wait(other.close());
     await w.wait(ada.subscribe(cause).catch(ignore));
   }

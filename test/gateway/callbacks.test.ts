@@ -43,7 +43,7 @@ test.each(['authorize', 'authorizeChannel'] as const)('%s is dropped or aborted 
   expect(w.calls.map(({ signal }) => signal.aborted)).toEqual([true]);
 });
 
-test('the checks get the same arguments as on 0.2.0', async () => {
+test('the checks get signal as a hidden property', async () => {
   const authorize = vi.fn((_request: object) => ({ user: 'ada' }));
   const authorizeChannel = vi.fn((_from: { signal: AbortSignal }, _channel: string) => true);
   const w = await clientWorld(1, { authorize, authorizeChannel });

@@ -1,6 +1,8 @@
 /** Compression between browsers and gateways, for clients and leaves alike. */
+
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
+import { CLIENT_REVISION } from '../../src/base/features.js';
 import { clientStreams } from '../../src/client/index.js';
 import type { Compressor } from '../../src/compressor/compressor.js';
 import { deflate } from '../../src/compressor/deflate.js';
@@ -329,7 +331,10 @@ test('fuzzed envelopes end at most their own connection', async () => {
     w.server.gateway.accept(theirs, { headers: new Headers() });
     own.send('isogossip 1 -#deflate');
     own.send(
-      TO_GATEWAY.encode({ kind: 'hello', secret: new Uint8Array(16), codec: 'msgpack', ticket: 'eve' }, new Writer()),
+      TO_GATEWAY.encode(
+        { kind: 'hello', secret: new Uint8Array(16), codec: 'msgpack', ticket: 'eve', revision: CLIENT_REVISION },
+        new Writer(),
+      ),
     );
     await w.h.clock.advance(1);
     const frame = valid.slice(0, length ?? undefined);

@@ -190,7 +190,7 @@ describe('stores', () => {
     const store = await createStore(b);
     store.set('key', 1);
     const copy = await createStore(leaf);
-    await run(Promise.all([copy.ready, store.ready]));
+    await run(Promise.all([copy.whenReady(), store.whenReady()]));
     await h.until(() => copy.get('key') === 1, 15_000);
     link.to = undefined;
     link.socket?.terminate();

@@ -88,7 +88,7 @@ test.each([
 ])("one user's %s do not fill the gateway", async (_, data) => {
   const w = await world({ memoryBytesMax: 300_000, limits: { queueBytesMax: 50_000 } });
   const [ada, bob] = [w.client('ada'), w.client('bob')];
-  await w.wait(Promise.all([ada.ready(), bob.ready()]));
+  await w.wait(Promise.all([ada.whenReady(), bob.whenReady()]));
   ada.route.socket.hold();
   for (const _ of range(5)) ada.request(ask, data).catch(() => {});
   await w.h.clock.advance(100);

@@ -49,7 +49,7 @@ test('a connection that is not admitted in time is closed', async () => {
   expect([silent, idle, waiting].map(({ closed }) => closed)).toEqual([undefined, undefined, undefined]);
   await pass(4000);
   expect([silent, idle, waiting].map(({ closed }) => closed)).toEqual([4002, 4003, 4003]);
-  expect(waiting.bye).toBe('refused: not admitted within 10000 ms (temporary)');
+  expect(waiting.bye).toBe('refused: not admitted within 10000 ms');
   expect(member.stats()).toMatchObject({ 'leaf.slowConnections': 1, leavesRefused: 2 });
   expect(late.length).toBe(1);
   for (const decide of late) decide(true);
@@ -137,7 +137,7 @@ test('a throwing policy.see hides all others and is counted', async () => {
 });
 
 test('a connection flood leaves members and memory unchanged', async () => {
-  const { gateway, member } = await gatewayWith({ leavesMax: 50 });
+  const { gateway, member } = await gatewayWith({ gatewayConnectionsMax: 50 });
   const { leaf: neighbour, id } = await attached(gateway);
   const flood = async (count: number) => {
     for (let n = 0; n < count; n++) {

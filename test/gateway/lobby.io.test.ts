@@ -9,9 +9,9 @@ import { closeAll, gatewayWith } from './stranger.js';
 afterEach(closeAll);
 afterEach(() => void vi.restoreAllMocks());
 
-async function start(leavesMax = 100) {
+async function start(gatewayConnectionsMax = 100) {
   const listen = webSocketListener({ bind: '127.0.0.1:0' });
-  const { gateway, member } = await gatewayWith({ url: undefined, listen, leavesMax });
+  const { gateway, member } = await gatewayWith({ url: undefined, listen, gatewayConnectionsMax });
   const open = async (protocols: string[]) => {
     const socket = new WebSocket(gateway.url, protocols).on('error', () => {});
     const closed = new Promise((resolve) => socket.on('close', resolve));

@@ -9,7 +9,7 @@ afterEach(() => void vi.restoreAllMocks());
 const never = () => new Promise<boolean>(() => {});
 
 test.each(['client', 'leaf'])('idle connections are evicted for a %s', async (kind) => {
-  const { gateway, member } = await gatewayWith({ leavesMax: 3 });
+  const { gateway, member } = await gatewayWith({ gatewayConnectionsMax: 3 });
   const first = new Stranger(gateway);
   first.hello();
   await admitted(first);
@@ -26,7 +26,7 @@ test.each(['client', 'leaf'])('idle connections are evicted for a %s', async (ki
 
 test('newcomers do not evict each other during the handshake', async () => {
   vi.spyOn(performance, 'now').mockReturnValue(performance.now());
-  const { gateway, member } = await gatewayWith({ leavesMax: 2 });
+  const { gateway, member } = await gatewayWith({ gatewayConnectionsMax: 2 });
   const crowd = Array.from({ length: 4 }, () => new Stranger(gateway));
   for (const one of crowd) one.hello();
   await soon(() => expect(crowd.map(({ closed }) => closed)).toEqual([undefined, undefined, 4013, 4013]));
@@ -36,7 +36,7 @@ test('newcomers do not evict each other during the handshake', async () => {
 
 test('fresh idle connections are limited, and lock nobody out', async () => {
   vi.spyOn(performance, 'now').mockReturnValue(performance.now());
-  const { gateway, member } = await gatewayWith({ leavesMax: 2 });
+  const { gateway, member } = await gatewayWith({ gatewayConnectionsMax: 2 });
   for (let n = 0; n < 520; n++) new Stranger(gateway, {}, false);
   const user = new Stranger(gateway);
   user.hello();
@@ -85,7 +85,7 @@ test('decoded metadata counts against the budget of all', async () => {
 
 test('a connection that waits for authorize is not evicted', async () => {
   const authorize = vi.fn(never);
-  const { gateway } = await gatewayWith({ leavesMax: 2, authorize });
+  const { gateway } = await gatewayWith({ gatewayConnectionsMax: 2, authorize });
   const waiting = new Stranger(gateway);
   waiting.hello();
   await soon(() => expect(authorize).toHaveBeenCalled());

@@ -25,7 +25,7 @@ test('logged-out visitors and a shutdown cause no warning', async () => {
   const logger = { debug() {}, info() {}, warn, error: warn };
   const w = await clientWorld(1, { authorizeChannel: (_, channel) => channel === 'lobby' }, { logger });
   const [server] = w.servers;
-  await expect(w.wait(w.client('').ready())).rejects.toEqual(code('ERR_REFUSED'));
+  await expect(w.wait(w.client('').whenReady())).rejects.toEqual(code('ERR_REFUSED'));
   await expect(w.wait(w.client('guest').subscribe('private'))).rejects.toEqual(code('ERR_REFUSED'));
   const gone = w.client('ada');
   await w.wait(gone.subscribe('lobby'));

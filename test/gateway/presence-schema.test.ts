@@ -55,11 +55,11 @@ test.each([
 
 test('an unknown key from authorize refuses, and is logged', async () => {
   const w = await clientWorld(1, { authorize: () => ({ user: 'ada', role: 'admin' }) });
-  await expect(w.wait(w.client('ada').ready())).rejects.toMatchObject({ code: 'ERR_REFUSED' });
+  await expect(w.wait(w.client('ada').whenReady())).rejects.toMatchObject({ code: 'ERR_REFUSED' });
   expect(JSON.stringify(w.servers[0].log)).toMatch(/authorize.*role is unknown/);
 });
 
 test('null from authorize refuses', async () => {
   const w = await clientWorld(1, { authorize: () => null });
-  await expect(w.wait(w.client('ada').ready())).rejects.toMatchObject({ code: 'ERR_REFUSED' });
+  await expect(w.wait(w.client('ada').whenReady())).rejects.toMatchObject({ code: 'ERR_REFUSED' });
 });

@@ -1,9 +1,11 @@
 /** Short batches go straight to a real socket, and still keep to the order, the pace and the limit of its queue. */
+
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, test, vi } from 'vitest';
 import WebSocket from 'ws';
+import { CLIENT_REVISION } from '../../src/base/features.js';
 import { createGateway } from '../../src/gateway/gateway.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
@@ -46,7 +48,7 @@ async function start(acknowledges: boolean, onAbort = () => {}) {
   await once(socket, 'open');
   socket.send('isogossip 1 -');
   socket.send('paced');
-  send({ kind: 'hello', secret: new Uint8Array(16), codec: 'msgpack', ticket: '', revision: 3 });
+  send({ kind: 'hello', secret: new Uint8Array(16), codec: 'msgpack', ticket: '', revision: CLIENT_REVISION });
   await vi.waitUntil(() => isReady, 10_000);
   const publish = async (count: number) => {
     for (const _ of range(count)) await Promise.all([channels.publish('room', chat, new Uint8Array(900)), sleep(12)]);

@@ -73,7 +73,7 @@ test('responses for slow readers do not hold up messages', async () => {
   w.servers[0].cluster.handle(ask, () => new Uint8Array(300_000));
   for (const n of range(15)) {
     const client = w.client(`user-${n}`);
-    await w.wait(client.ready());
+    await w.wait(client.whenReady());
     client.route.socket.hold();
     client.request(ask, 0).catch(() => {});
   }

@@ -48,7 +48,7 @@ test.each([
   [{ origins: ['a.test'] }, /^option origins contains "a.test", which is not an origin: use the form https:\/\/host/],
   [{ resumeMs: 60_001 }, /^option resumeMs is 60001; it must be from 0 to 60000$/],
   [{ resumeMs: Number.NaN }, /^option resumeMs is NaN; it must be from 0 to 60000$/],
-  [{ leavesMax: '10' }, /^option leavesMax is the string "10"; it must be a number above 0$/],
+  [{ gatewayConnectionsMax: '10' }, /^option gatewayConnectionsMax is the string "10"; it must be a number above 0$/],
 ])('rejects the invalid options %j', async (options, message) => {
   const member = await memberWith();
   const starting = createGateway(member, { url: 'wss://gateway/', ...(options as GatewayOptions) });

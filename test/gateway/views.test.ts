@@ -1,6 +1,6 @@
 /** The member lists of leaves under `policy.see`, and the work that they cause. */
 import { expect, test } from 'vitest';
-import type { LeafRequest } from '../../src/gateway/gateway.js';
+import type { ConnectionRequest } from '../../src/gateway/gateway.js';
 import { type Cluster, defineMessage, type Member } from '../../src/index.js';
 import { KnownMembers } from '../../src/protocol/leaf-host/known-members.js';
 import { Random } from '../../src/protocol/random.js';
@@ -50,7 +50,7 @@ test('the policy is never asked about leaves of other tags', async () => {
     return true;
   };
   let isBroadcasting = false;
-  const authorize = ({ ticket }: LeafRequest) => ({ tags: [ticket] });
+  const authorize = ({ ticket }: ConnectionRequest) => ({ tags: [ticket] });
   const { h, b, client } = await gatewayWorld({ authorize, expose: [chat, { leaves: 'same-tag' }], policy: { see } });
   const tabs = [];
   for (const ticket of ['red', 'blue', 'red', 'blue']) tabs.push(await client({}, { ticket }));

@@ -8,7 +8,7 @@ afterEach(closeAll);
 test('a connection that waits for authorize is not replaced', async () => {
   const checks: ((isAllowed: boolean) => void)[] = [];
   const authorize = () => new Promise<boolean>((resolve) => checks.push(resolve));
-  const { gateway } = await gatewayWith({ leavesMax: 1, authorize });
+  const { gateway } = await gatewayWith({ gatewayConnectionsMax: 1, authorize });
   const first = new Stranger(gateway);
   first.hello();
   await soon(() => expect(checks.length).toBe(1));

@@ -82,9 +82,11 @@ test('briefly holds messages from unknown senders, then drops them', 1, (seed) =
     const message = { messageId: hlc(sim), messageType: 128, payload: new Uint8Array([1]) };
     const head = { from, ...message };
     sim.inject(0, {
-      type: 'gossip',
+      type: 'relay',
+      offset: 0,
+      total: 0,
       from,
-      messages: [{ ...message, origin: from, hops: 9, reliable: false, tag: '' }],
+      messages: [{ ...message, origin: from, previous: 0n, hops: 9, reliable: false, tag: '' }],
     });
     sim.inject(0, { type: 'message', ...head, messageId: hlc(sim) + 1n, to: sim.id(0) });
     sim.inject(0, { type: 'request', ...head, messageId: hlc(sim) + 2n, to: sim.id(0) });
@@ -107,7 +109,13 @@ test('rejects and counts future timestamps without moving clocks', 1, (seed) => 
     sim.inject(0, { type: 'news', from, news: [piece] });
   }
   const message = { messageId: incarnation, messageType: 128, payload: new Uint8Array([1]) };
-  sim.inject(0, { type: 'gossip', from, messages: [{ ...message, origin: from, hops: 9, reliable: false, tag: '' }] });
+  sim.inject(0, {
+    type: 'relay',
+    offset: 0,
+    total: 0,
+    from,
+    messages: [{ ...message, origin: from, previous: 0n, hops: 9, reliable: false, tag: '' }],
+  });
   sim.inject(0, { type: 'join', seq: 1, from: record.id, record });
   expect(sim.stats(0)).toMatchObject({ clockDrift: 5, members: 3 });
   expect(sim.deliveries).toEqual([]);

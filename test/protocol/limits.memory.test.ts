@@ -9,7 +9,7 @@ import type { Core } from '../../src/protocol/member.js';
 import { UpdateQueue } from '../../src/protocol/membership/updates.js';
 import { Timers } from '../../src/protocol/timers.js';
 import { gossipV1 } from '../../src/v1.js';
-import type { BroadcastMessage } from '../../src/wire/packet.js';
+import type { ChainedMessage } from '../../src/wire/packet.js';
 import { settled } from '../support/cluster-harness.js';
 import { fakeContext, recordOf } from '../support/fake-context.js';
 import { linkWith, ME, nack } from '../support/noted-link.js';
@@ -25,9 +25,11 @@ function retainedBy(fill: () => unknown): number {
   return full - retainedBytes();
 }
 
-function broadcast(n: number, bytes: number, tag = ''): BroadcastMessage {
+function broadcast(n: number, bytes: number, tag = ''): ChainedMessage {
   const payload = new Uint8Array(bytes);
-  return { origin: idOf(1), messageId: hlcAt(1) + BigInt(n), messageType: 129, hops: 0, reliable: true, tag, payload };
+  const messageId = hlcAt(1) + BigInt(n);
+  const previous = n > 1 ? messageId - 1n : 0n;
+  return { origin: idOf(1), messageId, previous, messageType: 129, hops: 0, reliable: true, tag, payload };
 }
 
 /** A packet as the receiver decodes it. */
@@ -49,7 +51,7 @@ describe('the broadcast cache', () => {
       const core = oneCore({ limits: { ...limits, historyMax: 100 } });
       core.members.merge(recordOf(1), idOf(1));
       for (let n = 1; n <= count; n++) {
-        receive(core, { type: 'gossip', from: idOf(1), messages: [broadcast(n, bytes, tag)] });
+        receive(core, { type: 'relay', offset: 0, total: 0, from: idOf(1), messages: [broadcast(n, bytes, tag)] });
         core.tree.push();
       }
       expect(core.counted('broadcastsReceived')).toBe(count);
@@ -85,7 +87,7 @@ test('decoded payloads share no memory with a frame in a Buffer', () => {
   const payload = Uint8Array.of(1, 2, 3);
   const ids = { messageId: 1n, messageType: 129 };
   const packets: Packet[] = [
-    { type: 'gossip', from: ME, messages: [broadcast(1, 3)] },
+    { type: 'relay', offset: 0, total: 0, from: ME, messages: [broadcast(1, 3)] },
     { type: 'message', from: ME, to: ME, ...ids, payload },
     {
       dialect: 'v1',
@@ -102,13 +104,13 @@ test('decoded payloads share no memory with a frame in a Buffer', () => {
     const frame = wire.encode(packet, false) as Uint8Array;
     chunk.set(frame);
     const read = wire.decode(chunk.subarray(0, frame.length), false) as Packet;
-    const part = read.dialect === 'v1' ? read.message : read.type === 'gossip' ? read.messages[0] : read;
+    const part = read.dialect === 'v1' ? read.message : read.type === 'relay' ? read.messages[0] : read;
     expect((part as { payload: Uint8Array }).payload.buffer.byteLength).toBe(3);
   }
 });
 
 test('a short frame does not share the buffer of a long one', () => {
-  wire.encode({ type: 'gossip', from: ME, messages: [broadcast(1, MIB), broadcast(2, 1)] }, false);
+  wire.encode({ type: 'relay', offset: 0, total: 0, from: ME, messages: [broadcast(1, MIB), broadcast(2, 1)] }, false);
   expect((wire.encode(nack(1), false) as Uint8Array).buffer.byteLength).toBeLessThanOrEqual(8192);
 });
 
@@ -155,7 +157,7 @@ test.each([
     const core = oneCore();
     for (let sender = 1; sender <= 200; sender++) {
       const messages = Array.from({ length: count }, (_, n) => broadcast(n, bytes, tag));
-      receive(core, { type: 'gossip', from: idOf(sender), messages });
+      receive(core, { type: 'relay', offset: 0, total: 0, from: idOf(sender), messages });
     }
     return core;
   });

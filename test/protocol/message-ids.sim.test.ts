@@ -63,25 +63,6 @@ test.each([
   expect(sim.at(1).core.mint()).toBeGreaterThan(before);
 });
 
-test('no clock follows while a member runs an older version', () => {
-  const sim = createSimulation({ seed: 1, members: 2 });
-  const older = sim.at(1).core.self as MemberRow;
-  older.traits = { ...older.traits, revision: 3 };
-  sim.addMember({ clockAheadMs: 30_000 });
-  sim.joinAll();
-  const advancedMs = () => {
-    const { hlc } = sim.at(0).core;
-    const before = hlc.now(sim.nowMs);
-    sim.run(1600);
-    return Math.round(Number(hlc.now(sim.nowMs) - before) / 1_024_000);
-  };
-  sim.run(1000);
-  expect(advancedMs()).toBe(0);
-  sim.leave(1);
-  sim.run(1000);
-  expect(advancedMs()).toBe(100);
-});
-
 test('a member follows its own new incarnation', () => {
   const sim = createSimulation({ seed: 1, members: 2 });
   sim.joinAll();

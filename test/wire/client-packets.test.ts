@@ -1,4 +1,4 @@
-/** The bytes of every packet between a client and its gateway, as version 0.2.0 writes them. */
+/** The bytes of every packet between a client and its gateway. */
 import { expect, test } from 'vitest';
 import {
   decodeFromClient,

@@ -1,4 +1,5 @@
 /** Native packets of every type, from known and unknown senders, as seeds for mutation. */
+import { REVISION } from '../../src/base/features.js';
 import { pack } from '../../src/protocol/broadcast/bundle.js';
 import type { MemberRecord, MemberUpdate, NativePacket } from '../../src/wire/packet.js';
 
@@ -24,6 +25,7 @@ function record(id: string, address: string, more: Partial<MemberRecord> = {}): 
     address,
     tags: [],
     protocolVersion: 1,
+    revision: more.dialect === 'v1' ? undefined : REVISION,
     applicationVersion: '1.2.3',
     metadata: {},
     metadataBytes: 0,
@@ -84,13 +86,15 @@ export function packetsOfEveryType(): NativePacket[] {
     { type: 'state', from: OTHER, records: [other, third, go, withoutMetadata], last: true, whole: true },
     { type: 'pull', from: OTHER, ids: [SELF, OTHER, THIRD] },
     {
-      type: 'gossip',
+      type: 'relay',
+      offset: 0,
+      total: 0,
       from: OTHER,
       messages: [
-        { ...message, origin: THIRD, hops: 4, reliable: false, tag: '' },
-        { ...message, messageId: TIME + 8n, origin: THIRD, hops: 0, reliable: false, tag: '' },
-        { ...message, origin: OTHER, hops: 255, reliable: true, tag: 'web' },
-        { ...message, ...pack([message, message]), origin: OTHER, hops: 1, reliable: false, tag: '' },
+        { ...message, origin: THIRD, previous: 0n, hops: 4, reliable: false, tag: '' },
+        { ...message, messageId: TIME + 8n, origin: THIRD, previous: TIME + 7n, hops: 0, reliable: false, tag: '' },
+        { ...message, origin: OTHER, previous: 0n, hops: 255, reliable: true, tag: 'web' },
+        { ...message, ...pack([message, message]), origin: OTHER, previous: TIME, hops: 1, reliable: false, tag: '' },
       ],
     },
     { type: 'neighbour', from: OTHER, on: true },

@@ -190,7 +190,7 @@ test("messages that wait never reach a leaf's next user", async () => {
   expect(logs[1]).toEqual(['joined undefined']);
 });
 
-/** A member that `server` has seen die, and that a state update revives, as earlier releases send it. */
+/** A member that `server` has seen die, and that a state update revives. */
 async function revived() {
   const { h, seed, server, member, logs, unblock } = await blocked();
   unblock();

@@ -96,8 +96,8 @@ test('a late broadcast shows its sender only where unknown', () => {
   expect(states(sim, late, 2)).toEqual([]);
   const message = { origin: sim.id(2), messageType: 128, hops: 0, reliable: true, tag: '', payload: Uint8Array.of(7) };
   for (const n of [0n, 1n]) {
-    const messages = [{ ...message, messageId: messageId + n }];
-    sim.inject(0, { type: 'gossip', from: sim.id(1), messages }, { reliable: true });
+    const messages = [{ ...message, messageId: messageId + n, previous: n === 0n ? 0n : messageId }];
+    sim.inject(0, { type: 'relay', offset: 0, total: 0, from: sim.id(1), messages }, { reliable: true });
     sim.run(500);
   }
   for (const leaf of [early, reconnected, late])

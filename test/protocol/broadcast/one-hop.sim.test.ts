@@ -138,12 +138,6 @@ describe('the tree is used', () => {
     expect(send(sim, 2, 100_000).inOneHop).toBe(1);
   });
 
-  test('beside a server of an earlier release', 1, (seed) => {
-    const sim = warm(seed, 8);
-    Object.defineProperty(coreOf(sim, 0).members.get(sim.id(5)), 'revision', { value: 4 });
-    expect(send(sim, 3, 100).inOneHop).toBe(0);
-  });
-
   test('if any server is behind a database', 1, (seed) => {
     for (const relayed of [0, 3]) {
       const sim = createSimulation({ seed });

@@ -1,5 +1,7 @@
 /** Two stream state machines on a link with a latency, a bandwidth and faults, in virtual time. */
+
 import { assert } from 'vitest';
+import { REVISION } from '../../../src/base/features.js';
 import { DEFAULT_LIMITS, type Limits } from '../../../src/base/limits.js';
 import { msgpack } from '../../../src/codec/msgpack.js';
 import { Delivery, type StreamContext } from '../../../src/protocol/delivery/delivery.js';
@@ -64,7 +66,7 @@ export class End {
     private readonly pair: StreamPair,
     id: string,
   ) {
-    this.row = { id, address: id, state: 'alive', dialect: 'native', revision: 2 } as MemberRow;
+    this.row = { id, address: id, state: 'alive', dialect: 'native', revision: REVISION } as MemberRow;
     this.restart();
   }
 

@@ -1,6 +1,6 @@
 /** The Go library's modules use the same type numbers as ours. Their messages never reach our modules, and their requests are refused. */
 import { expect, test } from 'vitest';
-import type { LeafLimits } from '../../../src/gateway/gateway.js';
+import type { ConnectionLimits } from '../../../src/gateway/gateway.js';
 import { type Cluster, defineMessage, defineRequest, type MessageType } from '../../../src/index.js';
 import { gossipV1 } from '../../../src/v1.js';
 import { code, Harness } from '../../support/cluster-harness.js';
@@ -70,7 +70,7 @@ test("never sends our modules' messages to a Go peer", async () => {
   expect(go.heard.map(({ type }) => type)).toEqual([65, 128]);
 });
 
-async function withLeaf(limits: Partial<LeafLimits> = {}) {
+async function withLeaf(limits: Partial<ConnectionLimits> = {}) {
   const all = await mixed();
   const { harness, members, go } = all;
   const leaf = await harness.leafAt(members[1], { limits });

@@ -1,6 +1,6 @@
 /** A leaf's queued calls when it or its gateway goes away: every loss is reported, and failed requests never run later. */
 import { expect, test } from 'vitest';
-import { createGateway, type Gateway, type LeafLimits } from '../../../src/gateway/gateway.js';
+import { type ConnectionLimits, createGateway, type Gateway } from '../../../src/gateway/gateway.js';
 import { type Cluster, defineMessage, defineRequest } from '../../../src/index.js';
 import { Harness, pair } from '../../support/cluster-harness.js';
 import type { PairSocket } from '../../support/socket-pair.js';
@@ -16,7 +16,7 @@ const end = (call: Promise<unknown>) =>
   );
 
 /** Connects a leaf to a new gateway on `member`, and returns it with its end of the socket. */
-async function pageOf(h: Harness, member: Cluster, limits: Partial<LeafLimits> = {}) {
+async function pageOf(h: Harness, member: Cluster, limits: Partial<ConnectionLimits> = {}) {
   const gateway = await createGateway(member, { url: 'wss://a/', limits });
   let socket: PairSocket | undefined;
   const accept: Gateway['accept'] = (theirs, info) => {

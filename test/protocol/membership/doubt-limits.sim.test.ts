@@ -199,13 +199,6 @@ describe('a server in its first minute', () => {
     expect(gaps).toContain(undefined);
   });
 
-  test('reports it if the older servers cannot tell it', 5, (seed) => {
-    const gaps = seeAlone(seed, 20_000, ({ core }, young) => {
-      for (const row of core(young).members.natives()) row.traits = { ...row.traits, revision: 5 };
-    });
-    expect(gaps).toEqual([undefined]);
-  });
-
   test('reports it if the others are under 5 s older', 5, (seed) => {
     let isListed = false;
     const lookUp = (_: string, member: number) => (isListed && member === 6 ? ['m5', 'm3'] : ['m5']);

@@ -260,7 +260,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
   within('a refused leaf gets the reason and does not join', async (cast) => {
     const refusals = [
       ['refuse:buy a ticket', {}, 'buy a ticket'],
-      ['fail:a secret', {}, 'authorization failed (temporary)'],
+      ['fail:a secret', {}, 'authorization failed'],
       ['id:not an id', {}, 'authorize returned the id "not an id", which is not a UUID'],
       ['', { applicationVersion: 'old' }, 'nothing old here'],
     ] as const;
