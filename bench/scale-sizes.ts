@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Cluster, createCluster } from '../src/index.js';
 import { createLocks, type Lock, type Locks } from '../src/modules/lock/index.js';
-import { fileStorage } from '../src/modules/store/file.node.js';
+import { storeFile } from '../src/modules/store/file.node.js';
 import { createStore, type Store, type StoreOptions } from '../src/modules/store/store.js';
 import type { Core } from '../src/protocol/member.js';
 import { createMemoryNetwork } from '../src/transport/memory.js';
@@ -93,16 +93,16 @@ const PARTS: Record<string, (size: number) => Promise<Figures>> = {
 
   async store(size) {
     const folder = mkdtempSync(join(tmpdir(), 'isogossip-bench-'));
-    const limits = { cellsMax: size + 2 * TIMES, writesPerSecond: 1e9, toldPerSecond: 1e9 };
+    const limits = { cellsMax: size + 2 * TIMES, writesPerS: 1e9, remoteWritesPerS: 1e9 };
     const open = (cluster: Cluster, more: StoreOptions = {}) => createStore(cluster, { limits, ...more });
-    const persistence = () => fileStorage({ path: join(folder, 'store'), sync: false });
+    const storage = () => storeFile({ path: join(folder, 'store'), sync: false });
     const whole = (store: Store) => {
       const { cells = 0 } = store.stats();
       if (cells < size) throw new Error(`${cells} of ${size} cells are there`);
     };
     try {
       const [one, other] = await pair();
-      const store = await open(one, { persistence: persistence() });
+      const store = await open(one, { storage: storage() });
       const before = heap();
       const filled = await cpuMs(async () => {
         for (let i = 0; i < size; i++) {
@@ -113,11 +113,11 @@ const PARTS: Record<string, (size: number) => Promise<Figures>> = {
       });
       const bytes = (heap() - before) / size;
       const copy = await open(other);
-      const caughtUp = await cpuMs(() => copy.ready);
+      const caughtUp = await cpuMs(() => copy.whenReady());
       whole(copy);
       const written = await eachUs((i) => store.set(`key-${i}`, -i, { ttlMs: DAY_MS }));
       await store.close();
-      const opened = await cpuMs(async () => whole(await open(one, { persistence: persistence() })));
+      const opened = await cpuMs(async () => whole(await open(one, { storage: storage() })));
       return {
         'memory per entry, B': bytes,
         'write all keys, ms': filled,

@@ -17,7 +17,7 @@ const noise = defineMessage<unknown>('noise');
 const search = defineRequest<unknown, unknown>('search');
 /** Small, so that little CPU time reaches them. */
 const LIMITS = { connectionsPerUserMax: 8, channelsMax: 16, deliveriesPerS: 2000, memoryBytesPerUserMax: 1_000_000 };
-const gateway = { limits: LIMITS, leavesMax: 20 };
+const gateway = { limits: LIMITS, gatewayConnectionsMax: 20 };
 /** 4 kB on the wire, and 256 kB once it is decoded. */
 const EXPANDING = Array(4000).fill({});
 
@@ -107,12 +107,12 @@ each('one user changes message numbers', 3, async (seed) => {
 each('strangers never finish their first frame', 3, async (seed) => {
   let status = '';
   const app = await asOneUser(seed, async (Socket) => {
-    const strangers = Array.from({ length: 2 * gateway.leavesMax }, () => new Socket());
+    const strangers = Array.from({ length: 2 * gateway.gatewayConnectionsMax }, () => new Socket());
     await sleep(500);
     for (const socket of strangers)
       for (const message of ['isogossip 1 -', 'paced', 'part', new Uint8Array(5000)]) socket.send(message);
     const ada = connect({ gateways: ['wss://app.test/'], ticket: 'ada', WebSocket: Socket, logger: {} });
-    void ada.ready();
+    void ada.whenReady();
     await sleep(1000);
     status = ada.status;
   });

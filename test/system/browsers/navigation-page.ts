@@ -9,7 +9,7 @@ if (way) {
   const leaf = await createCluster({ transport: webSocketTransport({ gateways: query.getAll('gateway') }) });
   await leaf.join();
   const store = await createStore(leaf);
-  await store.ready;
+  await store.whenReady();
   const write = () => {
     for (let n = 0; n < 6; n++) void store.set(`${way} ${n}`, n);
   };

@@ -9,7 +9,7 @@ const id = query.get('id');
 const transport = webSocketTransport({ gateways: query.getAll('gateway') });
 const leaf = await createCluster({ transport, ...(id && { id }) });
 await leaf.join();
-const store = await createStore(leaf, { persistence: indexedDbStorage({ name: 'loads' }) });
+const store = await createStore(leaf, { storage: indexedDbStorage({ name: 'loads' }) });
 const loads = Number(store.get('loads') ?? 0) + 1;
 await store.set('loads', loads);
 await store.flush();

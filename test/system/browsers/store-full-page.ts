@@ -11,7 +11,7 @@ const leaf = await createCluster({
   transport: webSocketTransport({ gateways: new URLSearchParams(location.search).getAll('gateway') }),
   logger: { debug: ignore, info: ignore, warn: note, error: note },
 });
-const store = await createStore(leaf, { persistence: indexedDbStorage({ name: 'kept' }) });
+const store = await createStore(leaf, { storage: indexedDbStorage({ name: 'kept' }) });
 
 const ended = <T>(request: IDBRequest<T>) =>
   new Promise<T>((resolve, reject) => {

@@ -15,14 +15,14 @@ const press = (id: string, run: () => unknown) => document.getElementById(id)?.a
 const leaf = await createCluster({ transport: webSocketTransport({ gateways: query.getAll('gateway') }) });
 await leaf.join();
 const store = await createStore(leaf, { syncIntervalMs: 1000 });
-await store.ready;
+await store.whenReady();
 let round = 0;
 press('write', () => writeAs(store, who, ++round));
 store.watch({ prefix: '' }, () => show('state', stateOf(store)));
 show('state', stateOf(store));
 
 const name = `kept by ${who}`;
-const open = () => createStore(leaf, { name, persistence: indexedDbStorage({ name }) });
+const open = () => createStore(leaf, { name, storage: indexedDbStorage({ name }) });
 let kept = await open();
 press('keep', async () => {
   writeAs(kept, who, 1);
@@ -30,7 +30,7 @@ press('keep', async () => {
   await kept.flush();
   const before = stateOf(kept);
   // An open database refuses a second store.
-  const second = await createStore(leaf, { name: 'second', persistence: indexedDbStorage({ name }) }).catch((error) =>
+  const second = await createStore(leaf, { name: 'second', storage: indexedDbStorage({ name }) }).catch((error) =>
     error instanceof GossipError ? error.code : 'another error',
   );
   await kept.close();

@@ -102,7 +102,7 @@ test.each([
   const client = connect({ gateways: `${origin.replace('http', 'ws')}/gossip`, WebSocket: Trusting as never });
   onTestFinished(() => client.close());
   const statuses: string[] = [];
-  await client.ready();
+  await client.whenReady();
   client.on('status', ({ status }) => statuses.push(status));
   expect(await others()).toEqual(before);
   for (const headers of [{}, H2C, HANDSHAKE])

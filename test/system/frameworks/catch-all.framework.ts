@@ -40,7 +40,7 @@ test.each(HOSTS)("the guide's line exempts the gateway in %s", async (host) => {
   const { program, loadPage, url } = await openCatchAll(host, line);
   const client = connect({ gateways: `${url}?room=1`, WebSocket: WebSocket as never });
   onTestFinished(() => client.close());
-  await client.ready();
+  await client.whenReady();
   // A proxy's refusal would arrive about as late as this page.
   await loadPage();
   expect(await client.request(defineRequest('hello'), null)).toBe('gateway');

@@ -243,7 +243,7 @@ test('subscribes by itself once a refused client is admitted', async () => {
   await until(() => expect(room.last().channel.status).toBe('closed'));
   expect(room.last().connection).toMatchObject({ status: 'refused', error: { code: 'ERR_REFUSED' } });
   denied.clear();
-  await client.ready();
+  await client.whenReady();
   await until(() => expect(room.last().channel.status).toBe('subscribed'));
   expect(room.last().connection).toEqual({ status: 'connected', error: undefined });
 });
@@ -252,11 +252,11 @@ test('shows the new reason when a refusal changes', async () => {
   const client = connect('ada');
   const connection = probe(useStatus);
   createPage({ client })(connection.element());
-  await client.ready();
+  await client.whenReady();
   denied.add('ada');
   await gateway.disconnect({ user: 'ada' });
   await until(() => expect(connection.last().status).toBe('refused'));
-  await expect(client.ready()).rejects.toThrow('please log in');
+  await expect(client.whenReady()).rejects.toThrow('please log in');
   await until(() => expect(connection.last().error?.message).toContain('please log in'));
 });
 

@@ -14,7 +14,7 @@ test('the members, events and calls of a group are typed', () => {
     where: { zone: 'eu', load: (load) => Number(load) < 1, at: new Date() },
   });
   for (const member of group) expectTypeOf(member).toEqualTypeOf<Member>();
-  group.on('changed', ({ member, previous }) => expectTypeOf(previous).toEqualTypeOf(member));
+  group.on('change', ({ member, previous }) => expectTypeOf(previous).toEqualTypeOf(member));
   // @ts-expect-error: `entered` has no `previous`
   group.on('entered', ({ previous }) => previous);
   // @ts-expect-error: no such event
@@ -33,7 +33,7 @@ test('the members, events and calls of a group are typed', () => {
 test('a result has a response or an error', () => {
   const one = {} as GroupAnswer<number>;
   if (one.error) expectTypeOf(one.error).toEqualTypeOf<GossipError>();
-  else expectTypeOf(one.answer).toBeNumber();
+  else expectTypeOf(one.response).toBeNumber();
 });
 
 test('values have the return type of create', () => {

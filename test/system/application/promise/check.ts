@@ -109,7 +109,7 @@ class Check {
         if (known) this.counts.add(`gap: ${known}`);
         return !known;
       });
-      // A browser that resumes may emit two in one turn, also on 0.7.0.
+      // A browser that resumes may emit two in one turn.
       const times = gaps.flatMap(({ atMs }, at) =>
         atMs - (gaps[at - 1]?.atMs ?? 0) < 1 ? [] : (atMs / 1000).toFixed(3),
       );
