@@ -1,4 +1,5 @@
 /** The members that a measured one knows: made from their numbers. */
+import { REVISION } from '../src/base/features.js';
 import type { MemberRecord } from '../src/wire/packet.js';
 
 /** Where all of them listen, each at an address of its own. */
@@ -30,6 +31,7 @@ export function recordOf(n: number, metadata: Record<string, unknown>, metadataB
     address: `${hostOf(n)}:${OTHERS_PORT}`,
     tags: [],
     protocolVersion: 1,
+    revision: REVISION,
     applicationVersion: '1.0.0',
     metadata,
     metadataBytes,

@@ -5,7 +5,6 @@
 //   {"atOnce","count"}  {"event":"asked","p50Ms"}
 //
 // DIST is the folder of our own build. Every library runs by its defaults.
-import { existsSync } from 'node:fs';
 import { createServer as createHttpServer } from 'node:http';
 import { connect, createServer } from 'node:net';
 import { createInterface } from 'node:readline';
@@ -71,9 +70,7 @@ const SIDES = {
   async isogossip(cipher) {
     const load = (file) => import(pathToFileURL(`${dist}/${file}`).href);
     const { createCluster, defineRequest } = await load('index.js');
-    // Builds of earlier versions have this entry at another path.
-    const socket = ['transport/socket/socket.node.js', 'transport/node/socket.js'];
-    const { socketTransport } = await load(socket.find((file) => existsSync(`${dist}/${file}`)));
+    const { socketTransport } = await load('transport/socket/socket.node.js');
     const echo = defineRequest(130);
     const cluster = await createCluster({
       transport: socketTransport({ bind: `127.0.0.1:${port}` }),

@@ -3,14 +3,13 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { RawClient } from './raw-client.mjs';
 
-/** The package does not export it, and a gateway sends to older clients in slower ways. */
+/** The package does not export the revision, and a gateway refuses a hello without it. */
 const features = readFileSync(new URL('../../../src/base/features.ts', import.meta.url), 'utf8');
 const REVISION = Number(/CLIENT_REVISION = (\d+)/.exec(features)[1]);
 
 /** The first bytes of the packets in src/wire/client-packets.ts. */
 const SEND = { hello: 48, subscribe: 49, publish: 50, presence: 52, pong: 55 };
 const RECEIVE = { welcome: 48, done: 49, select: 51, ready: 52, message: 53, presence: 54, position: 57, messages: 60 };
-const HIDDEN = [1, 0, 35, ...Array(17).fill(0)];
 const SUBSCRIPTION = 1;
 /** A sender asks for an acknowledgement after so many bytes. */
 const MARK_BYTES = 4096;
@@ -69,7 +68,6 @@ export class IsogossipClient extends RawClient {
     else if (text.startsWith('isogossip')) {
       this.send('paced');
       this.#packet([SEND.hello, ...field(randomBytes(16)), ...field('msgpack'), ...field(this.user), REVISION]);
-      this.send(HIDDEN);
     }
   }
 

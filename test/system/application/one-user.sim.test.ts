@@ -1,5 +1,6 @@
 /** One user uses everything that the limits allow. The workloads of the others must not notice. */
 import { expect } from 'vitest';
+import { CLIENT_REVISION } from '../../../src/base/features.js';
 import { connect, defineMessage, defineRequest } from '../../../src/client/index.js';
 import { msgpack } from '../../../src/codec/msgpack.js';
 import { TO_GATEWAY, type ToGateway } from '../../../src/wire/client-packets.js';
@@ -92,7 +93,7 @@ each('one user changes message numbers', 3, async (seed) => {
     const say = (packet: ToGateway) => socket.send(TO_GATEWAY.encode(packet, new Writer()));
     await sleep(500);
     socket.send('isogossip 1 -');
-    say({ kind: 'hello', secret: new Uint8Array(16), codec: 'msgpack', ticket: 'eve' });
+    say({ kind: 'hello', secret: new Uint8Array(16), codec: 'msgpack', ticket: 'eve', revision: CLIENT_REVISION });
     await sleep(500);
     say({ kind: 'subscribe', call: 1, subscription: 1, channel: 'room', position: undefined, presence: undefined });
     for (let n = 0; n < 50; n++) {

@@ -1,6 +1,6 @@
 /**
  * The files of the React guide in a Next.js project: its build, and its page in Chromium.
- * The project's gateway is the recipe of 0.6.0, on a second port, which must keep working.
+ * The project's gateway listens on a second port.
  */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';

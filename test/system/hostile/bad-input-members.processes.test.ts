@@ -72,7 +72,8 @@ test('a limited number of messages from unknown senders is held', async () => {
     const from = inventedId(n);
     const head = { from, ...message };
     if (n % 3 === 0) {
-      return { type: 'gossip', from, messages: [{ ...message, origin: from, hops: 4, reliable: false, tag: '' }] };
+      const messages = [{ ...message, origin: from, previous: 0n, hops: 4, reliable: false, tag: '' }];
+      return { type: 'relay', from, offset: 0, total: 0, messages };
     }
     return { type: n % 3 === 1 ? 'message' : 'request', ...head, to: victim.cluster.id };
   });

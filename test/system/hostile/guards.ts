@@ -18,7 +18,7 @@ export const GUARDS: readonly Watched[] = [
   },
   {
     role: 'a stranger',
-    topic: /^(gossip 129|request 200)$/,
+    topic: /^(relay 129|request 200)$/,
     file: 'wire/env.ts',
     text: "if (!plaintext) throw new GossipError('ERR_CIPHER', 'the frame cannot be decrypted with any key in the keyring');\n    return plaintext;",
     without: 'return plaintext ?? sealed;',

@@ -97,7 +97,7 @@ export class Words {
     if (packet.type === 'stream') for (const one of itemsOf(packet)) this.#hear(one, frame);
     if (packet.type === 'relay') {
       for (const one of packet.messages)
-        this.#keep(`gossip ${kindOf(one)}`, { packet: { ...packet, messages: [one] }, frame });
+        this.#keep(`relay ${kindOf(one)}`, { packet: { ...packet, messages: [one] }, frame });
     } else this.#keep('messageType' in packet ? `${packet.type} ${kindOf(packet)}` : packet.type, { packet, frame });
   }
 
@@ -209,7 +209,7 @@ export class Words {
   }
 }
 
-/** The whole messages and requests in a stream packet, in the form in which released members send them. */
+/** The whole messages and requests in a stream packet, each as a packet of its own. */
 function itemsOf({ from, receiver: to, batch }: StreamPacket): Carrier[] {
   return (batch?.segments ?? []).flatMap(({ kind: type, route, messageId, code, total, payload }) =>
     (type === 'message' || type === 'request') && total === payload.length

@@ -3,11 +3,14 @@ import { type Cluster, defineMessage, defineRequest, type MessageType, type Sche
 import {
   type Admission,
   type Authorize,
+  type AuthorizeChannel,
+  type ConnectionRequest,
   createGateway,
   type Exposed,
   type GatewayOptions,
   type OnPublish,
   type PublishEvent,
+  type Verdict,
 } from 'isogossip/gateway';
 import { startServer } from 'isogossip/server';
 import { expectTypeOf, test } from 'vitest';
@@ -67,7 +70,21 @@ test('authorize may return null', () => {
   void createGateway(cluster, { authorize: async ({ ticket }) => (ticket ? { user: ticket } : 'please log in') });
 });
 
-test('gateway code for 0.2.0 still compiles', () => {
+test('an Authorize can be called and wrapped', () => {
+  void (async (authorize: Authorize, request: ConnectionRequest) => {
+    expectTypeOf(await authorize(request)).toEqualTypeOf<Verdict>();
+  });
+  expectTypeOf<GatewayOptions['authorize']>().toEqualTypeOf<Authorize | undefined>();
+  void createGateway(cluster, { authorize: ({ signal }) => (signal.aborted ? null : true) });
+});
+
+test('an AuthorizeChannel can read the signal', () => {
+  const authorizeChannel: AuthorizeChannel = ({ user, signal }, name) => name === user && !signal.aborted;
+  void createGateway(cluster, { authorizeChannel });
+  expectTypeOf<Parameters<AuthorizeChannel>[0]['signal']>().toEqualTypeOf<AbortSignal>();
+});
+
+test('annotated options and generic wrappers compile', () => {
   const onPublish: OnPublish = ({ data }: PublishEvent) => expectTypeOf(data).toBeUnknown();
   const authorize: Authorize = () => true;
   const expose: Exposed[] = [note];

@@ -1,24 +1,20 @@
-/** Deprecated names compile as in 0.2.0, beside the recommended ones. */
+/** The names of options and events, optional request data, and disposal. */
 import { type Cluster, defineRequest } from 'isogossip';
 import type { Channels } from 'isogossip/channels';
 import { type Client, connect } from 'isogossip/client';
-import type { Election, ElectionEvents } from 'isogossip/election';
+import type { Election } from 'isogossip/election';
 import type { GoElection } from 'isogossip/election/go';
 import {
   type ConnectionLimits,
   type ConnectionRequest,
   createGateway,
   DEFAULT_CONNECTION_LIMITS,
-  LEAF_LIMITS,
-  type LeafLimits,
-  type LeafRequest,
 } from 'isogossip/gateway';
-import type { Group, GroupEvent } from 'isogossip/group';
+import type { Group } from 'isogossip/group';
 import type { Quorum } from 'isogossip/quorum';
-import { voterFile, fileStorage as voterStorage } from 'isogossip/quorum/file';
 import type { Ring } from 'isogossip/ring';
-import { createStore, DEFAULT_STORE_LIMITS, type StoreLimits } from 'isogossip/store';
-import { fileStorage, storeFile } from 'isogossip/store/file';
+import { createStore } from 'isogossip/store';
+import { storeFile } from 'isogossip/store/file';
 import { webSocketTransport } from 'isogossip/transport/websocket';
 import { expectTypeOf, test } from 'vitest';
 
@@ -33,30 +29,7 @@ declare const quorum: Quorum<string, string>;
 const time = defineRequest<void, number>('time');
 const double = defineRequest<number, number>('double');
 
-test('the names of 0.2.0 compile', async () => {
-  const limits: StoreLimits = {
-    cellsMax: 1,
-    keyBytesMax: 1,
-    valueBytesMax: 1,
-    bytesMax: 1,
-    writesPerSecond: 1,
-    toldPerSecond: 1,
-  };
-  expectTypeOf(DEFAULT_STORE_LIMITS.writesPerSecond).toBeNumber();
-  await (await createStore(cluster, { persistence: fileStorage({ path: 'a' }), limits })).ready;
-  await client.ready();
-  expectTypeOf(voterStorage).toEqualTypeOf(voterFile);
-  const own: LeafLimits = { ...LEAF_LIMITS, types: [128] };
-  await createGateway(cluster, { leavesMax: 1, limits: own, authorize: ({ ticket }: LeafRequest) => ticket });
-  election.on('changed', ({ before }: ElectionEvents['changed']) => before?.name);
-  go.on('changed', ({ before }) => before?.term);
-  quorum.on('leadership', ({ before }) => before?.token);
-  group.on('changed', ({ previous }) => previous.id);
-  for (const name of ['entered', 'changed', 'left'] as const) group.on(name, (event: GroupEvent) => event.member);
-  for (const one of await group.request(double, 1)) if (!one.error) expectTypeOf(one.answer).toBeNumber();
-});
-
-test('the recommended names compile', async () => {
+test('the names of options and events compile', async () => {
   const limits = { writesPerS: 1, remoteWritesPerS: 1 };
   await (await createStore(cluster, { storage: storeFile({ path: 'a' }), limits })).whenReady();
   await connect('/gossip').whenReady();
