@@ -1,0 +1,71 @@
+/** Members refuse a member before 0.9.0, and say what to upgrade. */
+import { expect, test } from 'vitest';
+import { OLDEST_REVISION, REVISION } from '../../src/base/features.js';
+import type { Cluster } from '../../src/index.js';
+import { gossipV1 } from '../../src/v1.js';
+import { Harness, recorder } from '../support/cluster-harness.js';
+import { MemoryGoPeer } from '../support/memory-go-peer.js';
+
+/** Makes a member that has not joined announce another revision. */
+function announcing(revision: number | undefined, member: Cluster): Cluster {
+  const { self } = member.shell.core.members;
+  self.traits = { ...self.traits, revision };
+  return member;
+}
+
+const tags = (length: number) => Array.from({ length }, (_, i) => `t${i}`);
+const revisionAt = (member: Cluster, { id }: Cluster) => member.shell.core.members.get(id)?.revision;
+
+test.each([undefined, 2, OLDEST_REVISION - 1])('a joiner of revision %s is refused', async (revision) => {
+  const h = new Harness();
+  const seed = await h.member();
+  const joiner = announcing(revision, await h.member());
+  await expect(h.within(joiner.join('m0'), 30_000)).rejects.toThrow(
+    'the joining member runs isogossip before 0.9.0; upgrade it',
+  );
+  expect(seed.members()).toHaveLength(1);
+});
+
+test.each([undefined, 2, OLDEST_REVISION - 1])('a seed of revision %s is refused', async (revision) => {
+  const h = new Harness();
+  const seed = announcing(revision, await h.member());
+  const joiner = await h.member();
+  await expect(h.within(joiner.join('m0'), 30_000)).rejects.toThrow('m0 runs isogossip before 0.9.0; upgrade it');
+  await h.clock.advance(10_000);
+  expect([seed.members().length, joiner.members().length]).toEqual([1, 1]);
+});
+
+test.each([
+  { count: 0, shown: OLDEST_REVISION },
+  { count: 63, shown: OLDEST_REVISION },
+  { count: 64, shown: 2 },
+])('0.9.0 with $count tags is a seed and a joiner', async ({ count, shown }) => {
+  const h = new Harness();
+  const logger = recorder();
+  const previous = async () => announcing(OLDEST_REVISION, await h.member({ tags: tags(count) }));
+  const [seed, member, joiner] = [await previous(), await h.member({ logger }), await previous()];
+  await h.within(member.join('m0'), 5000);
+  await h.within(joiner.join('m1'), 5000);
+  expect([revisionAt(member, seed), revisionAt(member, joiner)]).toEqual([shown, shown]);
+  expect(revisionAt(seed, member)).toBe(REVISION);
+  expect(logger.lines.join()).not.toContain('upgrade');
+});
+
+test('hidden tags of 0.9.0 can crowd out its revision', async () => {
+  const h = new Harness();
+  const seed = await h.member();
+  // It sends five other hidden tags first.
+  const joiner = announcing(2, await h.member({ tags: tags(59) }));
+  await h.within(joiner.join('m0'), 5000);
+  expect(revisionAt(seed, joiner)).toBe(2);
+});
+
+test('a Go peer needs no revision', async () => {
+  const h = new Harness();
+  const logger = recorder();
+  const [member, other] = await h.pair({ v1: gossipV1(), logger }, { logger });
+  const peer = await MemoryGoPeer.start(h, '01900000-0000-7000-8000-000000000001');
+  await h.within(member.join('go'), 5000);
+  await h.until(() => other.member(peer.id)?.state === 'alive', 5000);
+  expect(logger.lines.join()).not.toContain('upgrade');
+});
