@@ -65,12 +65,6 @@ export const markdownOf = (comment) => (ts.getTextOfJSDocComment(comment) ?? '')
 /** The docstring of a declaration as Markdown, without its tags. */
 export const docOf = (node) => markdownOf(node?.jsDoc?.at(-1)?.comment);
 
-/** The text of a declaration's `@deprecated` tag as Markdown, if it has one. */
-export function deprecationOf(node) {
-  const tag = node && ts.getJSDocDeprecatedTag(node);
-  return tag && (markdownOf(tag.comment) || 'None.');
-}
-
 /** The first cell of each row in a page that is empty in the column `description` or `provides`. */
 export function undescribed(page) {
   return page.split('\n\n').flatMap((block) => {

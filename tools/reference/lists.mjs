@@ -1,5 +1,5 @@
 /** The pages of import paths, error codes and events. */
-import { deprecationOf, docOf, membersOf, table, ts } from './api.mjs';
+import { docOf, membersOf, table, ts } from './api.mjs';
 
 const code = (text) => `\`${text}\``;
 
@@ -27,9 +27,7 @@ const ALIASES = {
 export function importsPage({ entries }) {
   const rows = entries.map(({ path, file, exports, isomorphic }) => {
     const [sentence] = (ALIASES[path] ?? commentIn(file.text)).replace(/^`isogossip.*?`: /, '').split(/(?<=\.) /);
-    const values = exports
-      .filter(({ symbol, isValue }) => isValue && !deprecationOf(symbol.declarations[0]))
-      .map(({ name }) => code(name));
+    const values = exports.filter(({ isValue }) => isValue).map(({ name }) => code(name));
     return [
       code(path),
       sentence.replace(/^./, (first) => first.toUpperCase()),
@@ -105,9 +103,7 @@ function eventRow(checker, signature, name) {
   const doc = variants
     ? commentIn(declared.getSourceFile().text.slice(start, declared.getStart()))
     : docOf(node) || docOf(declared);
-  const fields = payload
-    .getProperties()
-    .filter((field) => !(variants && field.name === 'type') && !deprecationOf(field.declarations?.[0]));
+  const fields = payload.getProperties().filter((field) => !(variants && field.name === 'type'));
   const carried =
     payload.isUnion() || payload.flags & ts.TypeFlags.Unknown
       ? code(checker.typeToString(payload))
@@ -128,11 +124,7 @@ export function eventsPage({ checker, entries }) {
       .flatMap((signature) =>
         stringsOf(checker, checker.getTypeOfSymbol(signature.parameters[0])).map((event) => ({ signature, event })),
       );
-    const deprecated = events
-      .filter(({ signature, event }) => deprecationOf(eventOf(checker, signature, event).node ?? signature.declaration))
-      .map(({ event }) => event);
     const rows = events
-      .filter(({ event }) => !deprecated.includes(event))
       // An earlier overload for the same event only narrows its type.
       .filter(({ event }, at, all) => all.findLastIndex((one) => one.event === event) === at)
       .map(({ signature, event }) => eventRow(checker, signature, event));
@@ -152,26 +144,4 @@ export function eventsPage({ checker, entries }) {
       rows.filter(([, , doc]) => !doc).map(([event]) => `the event ${event} of ${name} has no docstring`),
     ),
   };
-}
-
-/** Lists every `@deprecated` tag in the declarations of the public exports. */
-export function deprecatedPage({ entries }) {
-  const rows = new Map();
-  const visit = (node, path, owners) => {
-    const isNamed = node.name && !ts.isParameter(node) && !ts.isTypeParameterDeclaration(node);
-    const event = node.parameters?.[0]?.type?.literal?.getText();
-    const names = isNamed ? [...owners, node.name.getText() + (event ? `(${event})` : '')] : owners;
-    const advice = isNamed && deprecationOf(node);
-    const name = names.join('.');
-    if (advice) rows.set(`${node.getSourceFile().fileName} ${name}`, [code(path), code(name), advice]);
-    ts.forEachChild(node, (child) => visit(child, path, names));
-  };
-  for (const { path, exports } of entries.filter(({ subpath }) => !['./full', './browser'].includes(subpath))) {
-    for (const node of exports.flatMap(({ symbol }) => symbol.declarations)) visit(node, path, []);
-  }
-  return `# Deprecated names
-
-These names still work. Editors show them struck through, and each has a replacement that does the same.
-
-${table(['import path', 'name', 'replacement'], [...rows.values()])}`;
 }

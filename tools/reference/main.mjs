@@ -5,7 +5,7 @@
  */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { loadApi, ROOT, undescribed } from './api.mjs';
-import { deprecatedPage, errorsPage, eventsPage, importsPage } from './lists.mjs';
+import { errorsPage, eventsPage, importsPage } from './lists.mjs';
 import { methodsPage } from './methods.mjs';
 import { loadMetrics, metricsPage } from './metrics.mjs';
 import { optionsPage } from './options.mjs';
@@ -19,7 +19,6 @@ const pages = {
   errors: errorsPage(api),
   events: eventsPage(api),
   methods: methodsPage(api),
-  deprecated: { page: deprecatedPage(api) },
   metrics: { page: metricsPage(await loadMetrics()) },
 };
 

@@ -1,6 +1,6 @@
 // @ts-check
 /** The page of properties and methods of the objects that most programs use. */
-import { deprecationOf, docOf, markdownOf, membersOf, table, ts } from './api.mjs';
+import { docOf, markdownOf, membersOf, table, ts } from './api.mjs';
 
 /** The types on the page, and where a program gets one. */
 const TYPES = {
@@ -71,7 +71,6 @@ export function methodsPage({ checker, entries }) {
     const methods = [];
     for (const member of membersOf(checker, exported.find(({ name }) => name === owner).symbol)) {
       const [node] = member.declarations;
-      if (deprecationOf(node)) continue;
       const type = checker.getTypeOfSymbol(member);
       if (member.flags & ts.SymbolFlags.Method) {
         if (!docOf(node)) problems.push(`${owner}.${member.name} has no docstring`);

@@ -163,13 +163,11 @@ function typeOf(node) {
 function optionsTable(fields) {
   const row = ({ name, node, isRequired, section }) => {
     const { stated, rest } = splitDefault(docOf(node));
-    const deprecated = ts.getJSDocDeprecatedTag(node);
-    const note = deprecated ? `**Deprecated.** ${ts.getTextOfJSDocComment(deprecated.comment) ?? ''} ` : '';
     return [
       code(name),
       section ? `[object](#${anchor(section.title)})` : typeOf(node),
       stated || (isRequired ? '*required*' : ''),
-      note + rest,
+      rest,
     ];
   };
   return table(['option', 'type', 'default', 'description'], fields.map(row));

@@ -10,7 +10,7 @@ export default {
   // A name is documented under the first entry that exports it, and the single file only repeats others.
   entryPoints: [...sources, singleFile].map(fromRoot),
   projectDocuments: [
-    '{CONTRIBUTING,SECURITY}.md',
+    '{CHANGELOG,CONTRIBUTING,SECURITY}.md',
     'docs/*.md',
     'docs/!(api)/**/*.md',
     '{bench,examples}/README.md',

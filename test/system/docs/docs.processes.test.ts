@@ -162,8 +162,8 @@ describe('user pages', () => {
   const matching = (pattern: RegExp) =>
     pages.filter((page) => !forContributors.test(page) && pattern.test(textOf(page)));
 
-  test('only the upgrade guide names commits', () => {
-    expect(matching(/\b(?=[a-f]*\d)(?=\d*[a-f])[\da-f]{7}\b/)).toEqual(['docs/upgrading-older.md']);
+  test('no page names a commit', () => {
+    expect(matching(/\b(?=[a-f]*\d)(?=\d*[a-f])[\da-f]{7}\b/)).toEqual([]);
   });
 
   test('no page has source notes or raw test titles', () => {
@@ -172,8 +172,10 @@ describe('user pages', () => {
 });
 
 describe('references', () => {
+  const linking = [...pages, 'CHANGELOG.md'];
+
   test('each link to a file leads to one', () => {
-    const broken = pages.flatMap((page) =>
+    const broken = linking.flatMap((page) =>
       [...textOf(page).matchAll(/\]\((?!https?:|#)([^)#\s]+)[^)]*\)/g)]
         .map(([, path]) => path as string)
         .filter((path) => !existsSync(normalize(join(ROOT, dirname(page), path))) && !path.startsWith('api/'))
@@ -192,7 +194,7 @@ describe('references', () => {
           .replace(/[^\p{L}\p{N}_ -]/gu, '')
           .replaceAll(' ', '-'),
       );
-    const links = pages.flatMap((page) =>
+    const links = linking.flatMap((page) =>
       [...textOf(page).matchAll(/\]\((?!https?:)([^)#\s]*)#([^)\s]+)\)/g)].map(([, path, anchor = '']) => ({
         page,
         to: path ? normalize(join(dirname(page), path)) : page,
