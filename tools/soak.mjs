@@ -18,9 +18,6 @@ if (!(Number(minutes) > 0 && /^[\d.]+$/.test(minutes) && /^\d+$/.test(FROM)) || 
   process.exit(2);
 }
 
-/** `.ci/run` tests only the oldest and the newest release and Node. */
-const EVERY_VERSION = { CI: 1, VERSIONS: 'all' };
-
 const seed = Number(FROM);
 // Stale guards and new seeds cause most failures, so those steps come first.
 const steps = [
@@ -30,9 +27,9 @@ const steps = [
   { env: { FROM: seed }, command: 'npm run test:field' },
   // `test:field` has built `dist/`.
   { env: {}, command: 'node tools/wine/main.mjs' },
-  { env: EVERY_VERSION, command: 'npx vitest run --project versions' },
-  { env: EVERY_VERSION, command: 'npx vitest run --project backends' },
-  { env: EVERY_VERSION, command: 'npm run test:contracts' },
+  { env: { CI: 1, ROUNDS: 20 }, command: 'npx vitest run scale-down.versions' },
+  // `.ci/run` tests only the oldest and the newest Node.
+  { env: { CI: 1, VERSIONS: 'all' }, command: 'npm run test:contracts' },
   { env: {}, command: 'npm run sim -- --plans 300' },
 ];
 

@@ -7,7 +7,7 @@ on:
   workflow_call:
     inputs:
       versions:
-        description: With `all`, tests every release and Node version.
+        description: With `all`, tests every Node version.
         type: string
 
 permissions:
@@ -36,7 +36,7 @@ jobs:
     steps:
       - uses: actions/checkout@v4
         with:
-          # The mixed-version tests build old releases from the history.
+          # The mixed-version tests build the previous release from the history.
           fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-go@v5

@@ -1,4 +1,4 @@
-/** Admin requests against real members: transports, keys, replay, older versions, and the repairs. */
+/** Admin requests against real members: transports, keys, replay, the release, and the repairs. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -17,7 +17,7 @@ import { httpListener } from '../../../src/transport/http/listener.node.js';
 import { socketTransport } from '../../../src/transport/socket/socket.node.js';
 import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
-import { BEFORE_0_2, describeReleases } from '../../system/versions/versions.js';
+import { describeReleases } from '../../system/versions/versions.js';
 
 const [OLD, NEW] = [1, 2].map((byte) => new Uint8Array(32).fill(byte)) as [Uint8Array, Uint8Array];
 const bind = '127.0.0.1:0';
@@ -238,21 +238,15 @@ test('lists who has and uses each key during a rotation', async () => {
   });
 });
 
-await describeReleases(
-  'admin requests',
-  (released) => {
-    test('list a released member as older, and cannot enter through it', async () => {
-      const [current] = await start(1, () => KEYLESS);
-      const transport = released['./transport/socket'].socketTransport({ bind });
-      const old = keep(await released['.'].createCluster({ transport }));
-      await old.join([current.address]);
-      await current.waitFor({ members: 2 });
-      const { unanswered } = await (await connect(current, { ciphers: [] })).status();
-      expect(unanswered).toMatchObject([{ id: old.id, reason: 'older' }]);
-      await expect((await connect(old, { ciphers: [], timeoutMs: 300 })).members()).rejects.toThrow(
-        /so it runs an older/,
-      );
-    });
-  },
-  BEFORE_0_2,
-);
+await describeReleases('admin requests', (released) => {
+  test('reach both versions through a member of either', async () => {
+    const [current] = await start(1);
+    const transport = released['./transport/socket'].socketTransport({ bind });
+    const old = keep(await released['.'].createCluster({ transport, cipher: aesGcm([OLD]), join: current.address }));
+    await Promise.all([current, old].map((one) => one.waitFor({ members: 2 })));
+    for (const entry of [current, old]) {
+      const { members, unanswered } = await (await connect(entry)).status();
+      expect([members.map(({ id }) => id).sort(), unanswered]).toEqual([[current.id, old.id].sort(), []]);
+    }
+  });
+});

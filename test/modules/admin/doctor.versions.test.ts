@@ -5,7 +5,7 @@ import { describe, type TestContext, test, vi } from 'vitest';
 import type { Cluster, ClusterOptions, Transport } from '../../../src/index.js';
 import { connectAdmin } from '../../../src/modules/admin/admin.js';
 import { freePort } from '../../support/io/free-port.js';
-import { describeReleases, SINCE_0_2, today, type Version } from '../../system/versions/versions.js';
+import { describeReleases, today, type Version } from '../../system/versions/versions.js';
 
 const MTU = 1400;
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
@@ -55,8 +55,8 @@ function setUp({ onTestFinished }: TestContext, version: Version = today) {
   return { socket, start, behindTunnel, doctor, joined };
 }
 
-function declare(version: Version, directions: readonly ('in' | 'out')[]): void {
-  test.concurrent.for(directions)(
+function declare(version: Version): void {
+  test.concurrent.for(['in', 'out'] as const)(
     'finds large packets lost on the way %s, until they pass',
     { timeout: 60_000 },
     async (direction, context) => {
@@ -93,7 +93,7 @@ function declare(version: Version, directions: readonly ('in' | 'out')[]): void 
 }
 
 describe('doctor', () => {
-  declare(today, ['in', 'out']);
+  declare(today);
 
   test.concurrent('shows advice and refused visitors only as notes', async (context) => {
     const member = await setUp(context).start();
@@ -102,7 +102,6 @@ describe('doctor', () => {
     member.shell.failed(new Error('jwt malformed'), 'authorize', 0, 'authorizeFailed');
     const transport = setUp(context).socket();
     const admin = await connectAdmin({ transport, join: [member.address] });
-    // An older doctor takes every reason in these reports for a fault.
     const { members } = await admin.status();
     const { findings, notes } = await admin.doctor().finally(() => admin.close());
     context.expect(JSON.stringify([members, member.health()])).not.toContain('larger disk');
@@ -137,7 +136,7 @@ describe('doctor', () => {
   });
 });
 
-await describeReleases('doctor', (released) => declare(released, ['in']), SINCE_0_2);
+await describeReleases('doctor', (released) => declare(released));
 
 test('doctor reports a stalled event loop', async (context) => {
   const { start, doctor } = setUp(context);

@@ -1,7 +1,7 @@
-/** A visitor loads a page, follows a link, goes back, logs in and outlasts a server, also with released versions. */
+/** A visitor loads a page, follows a link, goes back, logs in and outlasts a server, also with the release. */
 import { afterAll, beforeAll, describe, test, vi } from 'vitest';
 import { defineMessage, defineRequest } from '../../../src/index.js';
-import { describeReleases, packageOf, SINCE_0_5, today, type Version } from '../versions/versions.js';
+import { describeReleases, packageOf, today, type Version } from '../versions/versions.js';
 import { openDevtools } from './devtools.js';
 import { browsers, openPageSite } from './site.js';
 
@@ -67,7 +67,7 @@ function declare(released: Version): void {
       await browser.open(site.url + query);
       const first = await tabOf('ada');
       const { calls } = await cluster.request(first, report);
-      expect(calls).toEqual(Array(2).fill(page === today ? 'hello' : 'ERR_UNKNOWN_MEMBER'));
+      expect(calls).toEqual(Array(2).fill('hello'));
 
       // Firefox caches no page that has a WebSocket, so there Back loads a new leaf.
       const isCached = name === 'chromium';
@@ -87,20 +87,19 @@ function declare(released: Version): void {
 
       await cluster.request(ada, act, 'logIn');
       const ben = await tabOf('ben');
-      if (gateway === today)
-        await expect(cluster.send(ada, note, 'to Ada')).rejects.toMatchObject({ code: 'ERR_UNREACHABLE' });
+      await expect(cluster.send(ada, note, 'to Ada')).rejects.toMatchObject({ code: 'ERR_UNREACHABLE' });
       await cluster.send(ben, note, 'to Ben');
       await expect.poll(state, SOON).toMatchObject({ notes: [...missed, 'to Ben'] });
-      expect((await state()).health.includes('please log in')).toBe(page !== today);
+      expect((await state()).health).not.toContain('please log in');
       expect(leaves.users().has('ben')).toBe(false);
 
       await crash();
       server = await start(gateway, site);
       await tabOf('ben');
       await expect.poll(async () => (await state()).members, SOON).toContain(server.cluster.id);
-      expect((await state()).members.includes(cluster.id)).toBe(page !== today);
+      expect((await state()).members).not.toContain(cluster.id);
     });
   });
 }
 
-await describeReleases('a visit', declare, [SINCE_0_5[0]]);
+await describeReleases('a visit', declare);

@@ -4,7 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Cluster, defineMessage } from '../../../src/index.js';
 import { OneHop } from '../../../src/protocol/broadcast/one-hop.js';
 import { upTo } from '../../support/sim/cluster.js';
-import { describeReleases, isSince07, today, type Version } from './versions.js';
+import { describeReleases, today, type Version } from './versions.js';
 
 const numbered = defineMessage<{ n: number; pad: Uint8Array }>(129);
 const COUNT = 60;
@@ -37,7 +37,7 @@ await describeReleases('broadcasts beside released members', (released) => {
     expect(members.map((one) => one.stats().broadcastGaps ?? 0)).toEqual(members.map(() => 0));
   }, 60_000);
 
-  test('one hop pauses only beside members before 0.7.0', async () => {
+  test('one hop continues beside a released member', async () => {
     // Otherwise new members would use the tree for 5 s.
     const isWarm = vi.spyOn(OneHop.prototype, 'isWarm').mockReturnValue(true);
     onTestFinished(() => isWarm.mockRestore());
@@ -61,10 +61,8 @@ await describeReleases('broadcasts beside released members', (released) => {
     const heardByOld = listen(old);
     const first = count;
     while (!sender.member(old.id)) await send();
-    const before = inOneHop();
     for (let n = 0; n < 10; n++) await send();
-    if (isSince07(released)) await untilOneHop();
-    else expect(inOneHop()).toBe(before);
+    await untilOneHop();
     await vi.waitFor(() => expect(new Set(heardByOld)).toEqual(new Set(upTo(count, first))), 20_000);
 
     await old.leave();

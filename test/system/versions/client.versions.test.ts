@@ -1,50 +1,13 @@
 /** Clients and channels of leaves at the gateways of other versions. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { CLIENT_REVISION } from '../../../src/base/features.js';
-import { connect } from '../../../src/client/index.js';
 import { Clients } from '../../../src/gateway/clients/clients.js';
 import type { GatewayOptions } from '../../../src/gateway/gateway.js';
-import { type Cluster, createCluster } from '../../../src/index.js';
-import { createChannels } from '../../../src/modules/channel/index.js';
+import type { Cluster } from '../../../src/index.js';
 import { Calls } from '../../../src/subscriptions/calls.js';
-import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
-import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
-import { startScenarioGateway } from '../../client/scenario-gateway.js';
-import { code } from '../../support/cluster-harness.js';
-import { BEFORE_0_2, bothWays, describeReleases, is02, SINCE_0_2, today, type Version } from './versions.js';
+import { bothWays, describeReleases, today, type Version } from './versions.js';
 
-await describeReleases(
-  'channels at a released gateway',
-  (released) => {
-    async function releasedGateway(): Promise<string> {
-      const transport = released['./transport/socket'].socketTransport({ bind: '127.0.0.1:0' });
-      const cluster = await released['.'].createCluster({ transport, preset: 'local' });
-      onTestFinished(() => cluster.close());
-      const listen = released['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
-      return (await released['./gateway'].createGateway(cluster, { listen })).url;
-    }
-
-    test('a client and a leaf ask for an upgrade', async () => {
-      const gateways = [await releasedGateway()];
-      const client = connect({ gateways, logger: {} });
-      const leaf = await createCluster({ transport: webSocketTransport({ gateways }) });
-      onTestFinished(async () => void (await Promise.all([client.close(), leaf.close()])));
-      for (const one of [createChannels(leaf), client]) {
-        await expect(one.subscribe('room')).rejects.toEqual(code('ERR_REFUSED', /upgrade isogossip on the server/));
-      }
-    });
-
-    test('a client goes on to an upgraded gateway', async () => {
-      const { cluster, gateway } = await startScenarioGateway({ listen: webSocketListener({ bind: '127.0.0.1:0' }) });
-      onTestFinished(() => cluster.close());
-      const client = connect({ gateways: [await releasedGateway(), gateway.url], ticket: 'ada' });
-      onTestFinished(() => client.close());
-      expect((await client.subscribe('room')).name).toBe('room');
-    });
-  },
-  BEFORE_0_2,
-);
-
+const RELEASED_REVISION = 5;
 const SOON = { timeout: 10_000 };
 
 function typesOf(version: Version) {
@@ -79,151 +42,117 @@ function startClient(version: Version, gateways: string[], ticket: string) {
   return client;
 }
 
-await describeReleases(
-  'clients and gateways of both versions',
-  (released) => {
-    test.each(bothWays(released))(
-      'a $name client uses every feature of the other gateway',
-      async (ofClient, ofGateway) => {
-        const { url, channels } = await startServer(ofGateway);
-        const { chat, whoami } = typesOf(ofClient);
-        const [ada, ben] = [startClient(ofClient, [url], 'ada'), startClient(ofClient, [url], 'ben')];
-        const [own, room] = await Promise.all([ada.subscribe('room', { presence: 'idle' }), ben.subscribe('room')]);
-        const received: string[] = [];
-        room.on(chat, ({ data, from }) => received.push(`${from.user}: ${data.length}`));
-        await Promise.all([own.publish(chat, 'hello'), own.publish(chat, 'x'.repeat(300_000))]);
-        await expect.poll(() => received, SOON).toEqual(['ada: 5', 'ada: 300000']);
-        own.setPresence('typing');
-        await expect.poll(() => [...room.users()], SOON).toEqual([['ada', ['typing']]]);
-        expect(await ben.request(whoami, null)).toBe('ben');
-        await expect(ben.subscribe('private')).rejects.toMatchObject({ code: 'ERR_REFUSED' });
-        const closed = new Promise((resolve) => own.on('closed', resolve));
-        await channels.revoke('ada', 'room');
-        await closed;
-        await expect.poll(() => room.users().size, SOON).toBe(0);
-      },
-    );
-
-    test('released pages and servers see what onPresence has replaced', async () => {
-      const old = await startServer(released);
-      const { url } = await startServer(today, old.cluster, {
-        onPresence: ({ state, from, replace }) => replace(`${from.user} is ${state}`),
-      });
-      const transport = released['./transport/websocket'].webSocketTransport({ gateways: [url], ticket: 'ben' });
-      const leaf = await released['.'].createCluster({ transport });
-      onTestFinished(() => leaf.close());
-      const senders = [
-        await startClient(released, [url], 'ada').subscribe('room', { presence: 'idle' }),
-        await released['./channels'].createChannels(leaf).subscribe('room', { presence: 'idle' }),
-      ];
-      const watchers = [
-        await startClient(released, [old.url], 'cy').subscribe('room'),
-        await old.channels.subscribe('room'),
-      ];
-      for (const state of ['idle', 'typing']) {
-        for (const room of senders) room.setPresence(state);
-        const expected = { ada: [`ada is ${state}`], ben: [`ben is ${state}`] };
-        for (const room of [...senders, ...watchers])
-          await expect.poll(() => Object.fromEntries(room.users()), SOON).toEqual(expected);
-      }
-    });
-
-    test.each([...bothWays(released), [today, today]])(
-      "today's code learns the revision between a $name browser and its gateway (%#)",
-      async (ofBrowser, ofGateway) => {
-        const [lines, sessions] = [vi.spyOn(Calls.prototype, 'begin'), vi.spyOn(Clients.prototype, 'add')];
-        onTestFinished(() => void vi.restoreAllMocks());
-        const { url } = await startServer(ofGateway);
-        const transport = ofBrowser['./transport/websocket'].webSocketTransport({ gateways: [url], ticket: 'ada' });
-        const leaf = await ofBrowser['.'].createCluster({ transport });
-        onTestFinished(() => leaf.close());
-        await ofBrowser['./channels'].createChannels(leaf).subscribe('room');
-        await startClient(ofBrowser, [url], 'ben').subscribe('room');
-        const learned = [...lines.mock.calls, ...sessions.mock.calls].map((args) => Object(args.at(-1)).revision);
-        const revision = { '48d913d': 3, '39f1671c': 4, a3e44640: 5, '2bd43e00': 5, de40a978: 5, e5d1cadc: 5 }[
-          String(released.commit)
-        ];
-        expect(learned).toEqual(ofBrowser === ofGateway ? Array(4).fill(CLIENT_REVISION) : [revision, revision]);
-      },
-    );
-
-    test.each(bothWays(released))('clients move from a $name gateway without a gap', async (first, second) => {
-      const leaving = await startServer(first);
-      const staying = await startServer(second, leaving.cluster);
-      const seen: unknown[][] = [];
-      for (const version of [first, second]) {
-        // With this `random`, it starts at the first gateway.
-        const client = version['./client'].connect({
-          gateways: [leaving.url, staying.url],
-          ticket: 'ada',
-          random: () => 0,
-        });
-        onTestFinished(() => client.close());
-        const room = await client.subscribe('room');
-        const texts: unknown[] = [];
-        room.on(typesOf(version).chat, ({ data }) => texts.push(data));
-        room.on('gap', () => texts.push('gap'));
-        seen.push(texts);
-      }
-      const clientsAt = ({ cluster }: { cluster: Cluster }) => cluster.stats()['gateway.clients'];
-      expect([leaving, staying].map(clientsAt)).toEqual([2, 0]);
-      let hasLeft = false;
-      const left = leaving.cluster.leave().finally(() => (hasLeft = true));
-      const sent: string[] = [];
-      while (!hasLeft) {
-        sent.push(`message ${sent.length}`);
-        await staying.channels.publish('room', staying.chat, sent.at(-1) as string);
-        await new Promise((resolve) => setTimeout(resolve, 5));
-      }
-      await left;
-      await expect.poll(() => seen, SOON).toEqual([sent, sent]);
-      expect(clientsAt(staying)).toBe(2);
-    });
-
-    if (is02(released))
-      test('new channel features report a server of 0.2.0', async () => {
-        const old = await startServer(released);
-        const [leaving, staying] = [await startServer(today, old.cluster), await startServer(today, old.cluster)];
-        const { chat } = leaving;
-        const errors: string[] = [];
-        const atOld = connect({ gateways: old.url, ticket: 'ada', logger: { error: (text) => errors.push(text) } });
-        const atNew = connect({ gateways: staying.url, ticket: 'ada' });
-        onTestFinished(async () => void (await Promise.all([atOld.close(), atNew.close()])));
-        const received: string[] = [];
-        atOld.on(chat, ({ data }) => received.push(`old inbox: ${data}`));
-        atNew.on(chat, ({ data }) => received.push(`new inbox: ${data}`));
-        await atNew.whenReady();
-        const room = await atOld.subscribe('room');
-        room.on('snapshot', () => received.push('snapshot'));
-        room.on('gap', () => received.push('gap'));
-        room.on(chat, ({ data }) => received.push(`room: ${data}`));
-        await expect.poll(() => leaving.cluster.stats()['channels.hubs'], SOON).toBe(3);
-        await leaving.channels.sendToUser('ada', chat, 'hello');
-        await expect.poll(() => received, SOON).toEqual(['new inbox: hello']);
-        await expect(leaving.channels.count('room')).rejects.toEqual(code('ERR_UNREACHABLE', /older version/));
-        // The second one hands its log, which has the inbox, to the old server.
-        for (const { cluster } of [leaving, staying]) await cluster.leave();
-        await atOld.publish('room', chat, 'hello');
-        await expect.poll(() => received, SOON).toEqual(['new inbox: hello', 'room: hello']);
-        expect(errors.join()).toMatch(/does not support sendToUser.*no option snapshot/s);
-        expect(old.cluster.stats()['channels.framesMalformed'] ?? 0).toBe(0);
-      });
-
-    test.each(bothWays(released))('a $name leaf uses the channels of the other gateway', async (ofLeaf, ofGateway) => {
-      const server = await startServer(ofGateway);
-      const transport = ofLeaf['./transport/websocket'].webSocketTransport({ gateways: [server.url], ticket: 'ada' });
-      const leaf = await ofLeaf['.'].createCluster({ transport });
-      onTestFinished(() => leaf.close());
-      const { chat } = typesOf(ofLeaf);
-      const atLeaf = await ofLeaf['./channels'].createChannels(leaf).subscribe('room');
-      const atServer = await server.channels.subscribe('room');
+await describeReleases('clients and gateways of both versions', (released) => {
+  test.each(bothWays(released))(
+    'a $name client uses every feature of the other gateway',
+    async (ofClient, ofGateway) => {
+      const { url, channels } = await startServer(ofGateway);
+      const { chat, whoami } = typesOf(ofClient);
+      const [ada, ben] = [startClient(ofClient, [url], 'ada'), startClient(ofClient, [url], 'ben')];
+      const [own, room] = await Promise.all([ada.subscribe('room', { presence: 'idle' }), ben.subscribe('room')]);
       const received: string[] = [];
-      atLeaf.on(chat, ({ data }) => received.push(`leaf: ${data}`));
-      atServer.on(server.chat, ({ data, from }) => received.push(`server: ${data} from ${from.user}`));
-      await atLeaf.publish(chat, 'up');
-      await atServer.publish(server.chat, 'down');
-      await expect.poll(() => [...received].sort(), SOON).toEqual(['leaf: down', 'server: up from ada']);
+      room.on(chat, ({ data, from }) => received.push(`${from.user}: ${data.length}`));
+      await Promise.all([own.publish(chat, 'hello'), own.publish(chat, 'x'.repeat(300_000))]);
+      await expect.poll(() => received, SOON).toEqual(['ada: 5', 'ada: 300000']);
+      own.setPresence('typing');
+      await expect.poll(() => [...room.users()], SOON).toEqual([['ada', ['typing']]]);
+      expect(await ben.request(whoami, null)).toBe('ben');
+      await expect(ben.subscribe('private')).rejects.toMatchObject({ code: 'ERR_REFUSED' });
+      const closed = new Promise((resolve) => own.on('closed', resolve));
+      await channels.revoke('ada', 'room');
+      await closed;
+      await expect.poll(() => room.users().size, SOON).toBe(0);
+    },
+  );
+
+  test('released pages and servers see what onPresence has replaced', async () => {
+    const old = await startServer(released);
+    const { url } = await startServer(today, old.cluster, {
+      onPresence: ({ state, from, replace }) => replace(`${from.user} is ${state}`),
     });
-  },
-  SINCE_0_2,
-);
+    const transport = released['./transport/websocket'].webSocketTransport({ gateways: [url], ticket: 'ben' });
+    const leaf = await released['.'].createCluster({ transport });
+    onTestFinished(() => leaf.close());
+    const senders = [
+      await startClient(released, [url], 'ada').subscribe('room', { presence: 'idle' }),
+      await released['./channels'].createChannels(leaf).subscribe('room', { presence: 'idle' }),
+    ];
+    const watchers = [
+      await startClient(released, [old.url], 'cy').subscribe('room'),
+      await old.channels.subscribe('room'),
+    ];
+    for (const state of ['idle', 'typing']) {
+      for (const room of senders) room.setPresence(state);
+      const expected = { ada: [`ada is ${state}`], ben: [`ben is ${state}`] };
+      for (const room of [...senders, ...watchers])
+        await expect.poll(() => Object.fromEntries(room.users()), SOON).toEqual(expected);
+    }
+  });
+
+  test.each([...bothWays(released), [today, today]])(
+    "today's code learns the revision between a $name browser and its gateway (%#)",
+    async (ofBrowser, ofGateway) => {
+      const [lines, sessions] = [vi.spyOn(Calls.prototype, 'begin'), vi.spyOn(Clients.prototype, 'add')];
+      onTestFinished(() => void vi.restoreAllMocks());
+      const { url } = await startServer(ofGateway);
+      const transport = ofBrowser['./transport/websocket'].webSocketTransport({ gateways: [url], ticket: 'ada' });
+      const leaf = await ofBrowser['.'].createCluster({ transport });
+      onTestFinished(() => leaf.close());
+      await ofBrowser['./channels'].createChannels(leaf).subscribe('room');
+      await startClient(ofBrowser, [url], 'ben').subscribe('room');
+      const learned = [...lines.mock.calls, ...sessions.mock.calls].map((args) => Object(args.at(-1)).revision);
+      expect(learned).toEqual(
+        ofBrowser === ofGateway ? Array(4).fill(CLIENT_REVISION) : [RELEASED_REVISION, RELEASED_REVISION],
+      );
+    },
+  );
+
+  test.each(bothWays(released))('clients move from a $name gateway without a gap', async (first, second) => {
+    const leaving = await startServer(first);
+    const staying = await startServer(second, leaving.cluster);
+    const seen: unknown[][] = [];
+    for (const version of [first, second]) {
+      // With this `random`, it starts at the first gateway.
+      const client = version['./client'].connect({
+        gateways: [leaving.url, staying.url],
+        ticket: 'ada',
+        random: () => 0,
+      });
+      onTestFinished(() => client.close());
+      const room = await client.subscribe('room');
+      const texts: unknown[] = [];
+      room.on(typesOf(version).chat, ({ data }) => texts.push(data));
+      room.on('gap', () => texts.push('gap'));
+      seen.push(texts);
+    }
+    const clientsAt = ({ cluster }: { cluster: Cluster }) => cluster.stats()['gateway.clients'];
+    expect([leaving, staying].map(clientsAt)).toEqual([2, 0]);
+    let hasLeft = false;
+    const left = leaving.cluster.leave().finally(() => (hasLeft = true));
+    const sent: string[] = [];
+    while (!hasLeft) {
+      sent.push(`message ${sent.length}`);
+      await staying.channels.publish('room', staying.chat, sent.at(-1) as string);
+      await new Promise((resolve) => setTimeout(resolve, 5));
+    }
+    await left;
+    await expect.poll(() => seen, SOON).toEqual([sent, sent]);
+    expect(clientsAt(staying)).toBe(2);
+  });
+
+  test.each(bothWays(released))('a $name leaf uses the channels of the other gateway', async (ofLeaf, ofGateway) => {
+    const server = await startServer(ofGateway);
+    const transport = ofLeaf['./transport/websocket'].webSocketTransport({ gateways: [server.url], ticket: 'ada' });
+    const leaf = await ofLeaf['.'].createCluster({ transport });
+    onTestFinished(() => leaf.close());
+    const { chat } = typesOf(ofLeaf);
+    const atLeaf = await ofLeaf['./channels'].createChannels(leaf).subscribe('room');
+    const atServer = await server.channels.subscribe('room');
+    const received: string[] = [];
+    atLeaf.on(chat, ({ data }) => received.push(`leaf: ${data}`));
+    atServer.on(server.chat, ({ data, from }) => received.push(`server: ${data} from ${from.user}`));
+    await atLeaf.publish(chat, 'up');
+    await atServer.publish(server.chat, 'down');
+    await expect.poll(() => [...received].sort(), SOON).toEqual(['leaf: down', 'server: up from ada']);
+  });
+});

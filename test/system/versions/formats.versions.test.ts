@@ -5,7 +5,7 @@ import { msgpack } from '../../../src/codec/msgpack.js';
 import { deflate } from '../../../src/compressor/deflate.js';
 import { snappy } from '../../../src/compressor/snappy.js';
 import { type Cluster, type ClusterOptions, defineMessage, defineRequest } from '../../../src/index.js';
-import { describeReleases, isEarly, today, type Version } from './versions.js';
+import { describeReleases, today, type Version } from './versions.js';
 
 const note = defineMessage<string>(129);
 const echo = defineRequest<string, string>(130);
@@ -20,21 +20,15 @@ async function start(version: Version, options: Partial<ClusterOptions> = {}): P
 }
 
 await describeReleases('formats', (released) => {
-  /** Version 0.1.0 (6565b9f) drops what it cannot decode, so the join times out. */
-  const options = released.commit === '6565b9f' ? { timing: { joinTimeoutMs: 500 } } : {};
-
   test.each([
     ['json', json, msgpack],
     ['msgpack', msgpack, json],
   ])('a released member with %s and a new one do not join', async (_name, theirs, ours) => {
-    const old = await start(released, { codec: theirs(), ...options });
-    const fresh = await start(today, { codec: ours(), ...options });
+    const old = await start(released, { codec: theirs() });
+    const fresh = await start(today, { codec: ours() });
     const both = /"json".*"msgpack"|"msgpack".*"json"/;
-    await expect(fresh.join(old.address)).rejects.toThrow(released.commit === '6565b9f' ? /codec/ : both);
-    // A released joiner reveals its codec only by its metadata. Without any, it cannot read the reply.
-    await expect(old.join(fresh.address)).rejects.toThrow(released.commit === '6565b9f' ? /answer/ : /codec/);
-    const described = await start(released, { codec: theirs(), metadata: { zone: 'eu' } });
-    await expect(described.join(fresh.address)).rejects.toThrow(both);
+    await expect(fresh.join(old.address)).rejects.toThrow(both);
+    await expect(old.join(fresh.address)).rejects.toThrow(both);
     expect([old.members().length, fresh.members().length]).toEqual([1, 1]);
   });
 
@@ -48,9 +42,8 @@ await describeReleases('formats', (released) => {
     const transport = () => ofLeaf['./transport/websocket'].webSocketTransport({ gateways: [url] });
     const same = await start(ofLeaf, { transport: transport() });
     await same.join();
-    const other = await start(ofLeaf, { transport: transport(), codec: json(), timing: { joinTimeoutMs: 500 } });
-    const code = isEarly(released) ? 'ERR_JOIN_FAILED' : 'ERR_JOIN_REJECTED';
-    await expect(other.join()).rejects.toMatchObject({ code });
+    const other = await start(ofLeaf, { transport: transport(), codec: json() });
+    await expect(other.join()).rejects.toMatchObject({ code: 'ERR_JOIN_REJECTED' });
   });
 
   test.each([

@@ -1,20 +1,16 @@
-/** Names, `expose`, `disconnect` and `expiresAt` beside members and leaves of each release. */
+/** `expose`, `disconnect` and `expiresAt` beside members and leaves of the release. */
 import { afterEach, expect, test, vi } from 'vitest';
 import type { GatewayOptions } from '../../../src/gateway/gateway.js';
-import { type Cluster, defineMessage, defineRequest, RequestError } from '../../../src/index.js';
+import { type Cluster, defineMessage, defineRequest } from '../../../src/index.js';
 import { code } from '../../support/cluster-harness.js';
-import { describeReleases, isEarly, today, type Version } from './versions.js';
+import { describeReleases, today, type Version } from './versions.js';
 
 const open: Cluster[] = [];
 afterEach(async () => {
   await Promise.all(open.splice(0).map((cluster) => cluster.close()));
 });
 
-const [numbered, hidden, named] = [
-  defineMessage<string>(129),
-  defineMessage<string>(131),
-  defineMessage<string>('chat'),
-];
+const [numbered, hidden] = [defineMessage<string>(129), defineMessage<string>(131)];
 const work = defineRequest<null, string>(130);
 const soon = (check: () => void) => vi.waitFor(check, 10_000);
 
@@ -42,27 +38,11 @@ async function leafOf(version: Version, url: string): Promise<Cluster> {
 
 function heardBy(member: Cluster): unknown[] {
   const heard: unknown[] = [];
-  // Version 0.1.0 (6565b9f) also emits the messages of modules.
-  member.on('message', ({ type, data }) => type >= 120 && heard.push(data));
+  member.on('message', ({ data }) => heard.push(data));
   return heard;
 }
 
-await describeReleases('gateways and names', (released) => {
-  test.runIf(isEarly(released))('a released member relays names but cannot be addressed by them', async () => {
-    const a = await server(today);
-    const old = await server(released, a);
-    const leaf = await leafOf(today, (await gatewayAt(released, old)).url);
-    const [atOld, atLeaf] = [heardBy(old), heardBy(leaf)];
-    await a.broadcast(named, 'named');
-    await a.broadcast(numbered, 'numbered');
-    await soon(() => expect([atOld, atLeaf]).toEqual([['numbered'], ['named', 'numbered']]));
-    const error = code('ERR_NO_HANDLER', /older version.*"chat".*number/);
-    await expect(a.send(old.id, named, '')).rejects.toEqual(error);
-    await expect(a.request(old.id, defineRequest('chat'), '')).rejects.toEqual(error);
-    a.handle(work, () => Promise.reject(new RequestError('NOT_FOUND')));
-    await expect(old.request(a.id, work, null)).rejects.toEqual(code('ERR_HANDLER'));
-  });
-
+await describeReleases('gateways', (released) => {
   test('expose holds for a released leaf and a released server', async () => {
     const a = await server(today);
     const old = await server(released, a);
@@ -85,7 +65,7 @@ await describeReleases('gateways and names', (released) => {
     expect(store.get('key')).toBe('server');
   });
 
-  test('a released leaf renews, and disconnect names a gateway before 0.2.0', async () => {
+  test('a released leaf renews, and is disconnected beside a released gateway', async () => {
     const a = await server(today);
     const old = await server(released, a);
     let admissions = 0;
@@ -94,9 +74,7 @@ await describeReleases('gateways and names', (released) => {
     const leaf = await leafOf(released, gateway.url);
     const other = await leafOf(today, (await gatewayAt(released, old)).url);
     await soon(() => expect([admissions, a.member(other.id)?.state]).toEqual([2, 'alive']));
-    const disconnected = gateway.disconnect({ user: 'ada' });
-    if (isEarly(released)) await expect(disconnected).rejects.toEqual(code('ERR_UNREACHABLE', new RegExp(old.id)));
-    else await disconnected;
+    await gateway.disconnect({ user: 'ada' });
     await soon(() => expect(a.member(leaf.id)?.state).toBe('leaving'));
   });
 });

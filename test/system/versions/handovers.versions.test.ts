@@ -1,6 +1,6 @@
 /** Browsers whose only URL leads back to a closing gateway of another version. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { bothWays, describeReleases, isEarly, type Version } from './versions.js';
+import { bothWays, describeReleases, type Version } from './versions.js';
 
 /** Below the 5 s for which a gateway waits for browsers that stay. */
 const PROMPT_MS = 4000;
@@ -22,12 +22,9 @@ await describeReleases('handovers', (released) => {
     const leaf = await browsers['.'].createCluster({ transport, logger: {} });
     onTestFinished(() => leaf.close());
     await vi.waitFor(() => expect(leaf.members({ state: 'alive' })).toHaveLength(3), 10_000);
-    if (!isEarly(released)) {
-      const client = browsers['./client'].connect({ gateways, logger: {} });
-      onTestFinished(() => client.close());
-      // 0.2.0 has no `whenReady`.
-      await client.ready();
-    }
+    const client = browsers['./client'].connect({ gateways, logger: {} });
+    onTestFinished(() => client.close());
+    await client.whenReady();
     const startMs = performance.now();
     await old.cluster.leave();
     expect(performance.now() - startMs).toBeLessThan(PROMPT_MS);

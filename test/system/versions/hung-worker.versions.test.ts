@@ -1,10 +1,10 @@
-/** The command `doctor` and a hung worker, with members and commands of earlier releases. */
+/** The command `doctor` and a hung worker, with members and commands of the release. */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Diagnosis } from '../../../src/modules/admin/types.js';
-import { describeReleases, packageOf, SINCE_0_2, today, type Version } from './versions.js';
+import { describeReleases, packageOf, today, type Version } from './versions.js';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -24,23 +24,20 @@ async function doctor(version: Version, join: string) {
   return { checked, notes, findings: findings.filter(({ code }) => code !== 'event-loop-stalled') };
 }
 
-await describeReleases(
-  'a hung worker',
-  (released) =>
-    test("is named by today's doctor, and disturbs no earlier one", { timeout: 60_000 }, async () => {
-      const worker = await start(released, 'stuck', 'worker', []);
-      const api = await start(today, 'api-1', 'api', [worker.address]);
-      await Promise.all([api, worker].map((one) => one.waitFor({ members: 2 })));
-      worker.handle(released['.'].defineRequest(1000), () => new Promise(() => {}));
-      const group = today['./group'].createGroup(api, { tag: 'worker' });
-      const call = () => group.requestAny(today['.'].defineRequest(1000), null, { timeoutMs: 100 });
-      await Promise.allSettled([call(), call()]);
+await describeReleases('a hung worker', (released) =>
+  test('is named by the doctors of both versions', { timeout: 60_000 }, async () => {
+    const worker = await start(released, 'stuck', 'worker', []);
+    const api = await start(today, 'api-1', 'api', [worker.address]);
+    await Promise.all([api, worker].map((one) => one.waitFor({ members: 2 })));
+    worker.handle(released['.'].defineRequest(1000), () => new Promise(() => {}));
+    const group = today['./group'].createGroup(api, { tag: 'worker' });
+    const call = () => group.requestAny(today['.'].defineRequest(1000), null, { timeoutMs: 100 });
+    await Promise.allSettled([call(), call()]);
 
-      const note = expect.stringContaining(`role "worker" avoid "stuck" (${worker.address}, tag "worker")`);
-      expect(await Promise.all([doctor(today, worker.address), doctor(released, api.address)])).toEqual([
-        { checked: 2, findings: [], notes: [note] },
-        { checked: 2, findings: [], notes: [] },
-      ]);
-    }),
-  SINCE_0_2,
+    const note = expect.stringContaining(`role "worker" avoid "stuck" (${worker.address}, tag "worker")`);
+    expect(await Promise.all([doctor(today, worker.address), doctor(released, api.address)])).toEqual([
+      { checked: 2, findings: [], notes: [note] },
+      { checked: 2, findings: [], notes: [note] },
+    ]);
+  }),
 );

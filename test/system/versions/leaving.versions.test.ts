@@ -1,4 +1,4 @@
-/** Graceful leaving between members and leaves of each release and today's. Skipped without git history. */
+/** Graceful leaving between members and leaves of the release and today's. */
 import { afterEach, expect, test } from 'vitest';
 import { type Cluster, type ClusterOptions, defineRequest } from '../../../src/index.js';
 import { untilEvent } from '../../support/contract/until.js';
@@ -45,8 +45,7 @@ await describeReleases('leaving', (released) => {
     const second = a.request(b.id, work, 2, { timeoutMs: 9000 }).catch((error) => error.code);
     expect(await second).toBe('ERR_UNREACHABLE');
     finish();
-    // A member of 6565b9f sends no more responses once it starts to leave.
-    expect(await first).toBe(versionOf(leaver).commit === '6565b9f' ? 'ERR_UNREACHABLE' : 1);
+    expect(await first).toBe(1);
     await leaving;
   });
 

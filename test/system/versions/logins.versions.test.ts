@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { recorder } from '../../support/cluster-harness.js';
-import { bothWays, describeReleases, isEarly, SINCE_0_2, SINCE_0_5, today, type Version } from './versions.js';
+import { bothWays, describeReleases, today, type Version } from './versions.js';
 
 const SOON = { timeout: 10_000 };
 const chat = today['.'].defineMessage<string>(200);
@@ -11,13 +11,15 @@ async function startGateway(version: Version) {
   const transport = version['./transport/socket'].socketTransport({ bind: '127.0.0.1:0' });
   const cluster = await version['.'].createCluster({ transport, preset: 'local' });
   onTestFinished(() => cluster.close());
-  const channels = version['./channels']?.createChannels(cluster);
+  const channels = version['./channels'].createChannels(cluster);
   const gateway = await version['./gateway'].createGateway(cluster, {
     listen: version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' }),
     authorize: ({ ticket }) => (ticket.startsWith('no') ? ticket : { tags: [`user=${ticket}`] }),
-    ...(!isEarly(version) && { channels, expose: [{ message: chat, direct: true }], authorizeChannel: () => true }),
+    channels,
+    expose: [{ message: chat, direct: true }],
+    authorizeChannel: () => true,
   });
-  return { cluster, gateway, publish: (text: string) => channels.publish('room', chat, text) };
+  return { cluster, gateway, channels, publish: (text: string) => channels.publish('room', chat, text) };
 }
 
 async function startLeaf(version: Version, url: string) {
@@ -26,11 +28,10 @@ async function startLeaf(version: Version, url: string) {
     gateways: [url],
     ticket: () => login.ticket,
   });
-  const logger = recorder();
-  const leaf = await version['.'].createCluster({ transport, logger });
+  const leaf = await version['.'].createCluster({ transport, logger: recorder() });
   onTestFinished(() => leaf.close());
   await leaf.join();
-  return { leaf, login, logger };
+  return { leaf, login };
 }
 
 await describeReleases('logins of leaves with a released version', (released) => {
@@ -69,64 +70,63 @@ await describeReleases('logins of leaves with a released version', (released) =>
     await expect.poll(() => seen, SOON).toEqual(['for ben']);
   });
 
-  test('listening for sendToUser stays connected, and logs missing support', async () => {
-    const { gateway } = await startGateway(released);
-    const { leaf, logger } = await startLeaf(today, gateway.url);
-    today['./channels'].createChannels(leaf).on(chat, () => {});
-    await leaf.join();
-    const lacksSupport = !SINCE_0_5.some((commit) => commit === released.commit);
-    expect(JSON.stringify(logger.fields).includes('upgrade isogossip on the server')).toBe(lacksSupport);
+  test('a leaf gets sendToUser from a released gateway', async () => {
+    const { gateway, channels } = await startGateway(released);
+    const { leaf } = await startLeaf(today, gateway.url);
+    const seen: string[] = [];
+    const own = today['./channels'].createChannels(leaf);
+    own.on(chat, ({ data }) => seen.push(data));
+    // The gateway opens the inbox before it confirms this.
+    await own.subscribe('room');
+    await channels.sendToUser('ada', chat, 'before');
     await leaf.reconnect();
+    await channels.sendToUser('ada', chat, 'after');
+    await expect.poll(() => seen, SOON).toEqual(['before', 'after']);
     expect(leaf.stats().attached).toBe(2);
   });
 });
 
-await describeReleases(
-  'logins with a released version',
-  (released) => {
-    test.each(['client', 'leaf'])('a %s resumes across logins at a released gateway', async (kind) => {
-      const { gateway, publish } = await startGateway(released);
-      let ticket = 'ada';
-      const options = { gateways: gateway.url, ticket: () => ticket };
-      const client =
-        kind === 'client'
-          ? connect({ ...options, logger: {}, random: () => 0.99 })
-          : await today['.'].createCluster({
-              transport: today['./transport/websocket'].webSocketTransport(options),
-              logger: {},
-            });
-      onTestFinished(() => client.close());
-      const room = await ('self' in client ? today['./channels'].createChannels(client) : client).subscribe('room');
-      const seen: string[] = [];
-      room.on(chat, ({ data }) => seen.push(data));
-      room.on('gap', () => seen.push('gap'));
-      await Promise.all([client.reconnect(), publish('reconnected')]);
-      await expect.poll(() => seen, SOON).toEqual(['reconnected']);
-      await gateway.disconnect({ user: 'ada' });
-      await publish('disconnected');
-      await expect.poll(() => seen, SOON).toEqual(['reconnected', 'disconnected']);
-      ticket = 'no session';
-      await expect(client.reconnect()).rejects.toMatchObject({ code: 'ERR_REFUSED', temporary: false });
-      ticket = 'ben';
-      await client.reconnect();
-      await expect
-        .poll(() => [('self' in client ? client.self : client).user, seen.at(-1), room.receiving], SOON)
-        .toEqual(['ben', 'gap', true]);
-    });
+await describeReleases('logins with a released version', (released) => {
+  test.each(['client', 'leaf'])('a %s resumes across logins at a released gateway', async (kind) => {
+    const { gateway, publish } = await startGateway(released);
+    let ticket = 'ada';
+    const options = { gateways: gateway.url, ticket: () => ticket };
+    const client =
+      kind === 'client'
+        ? connect({ ...options, logger: {}, random: () => 0.99 })
+        : await today['.'].createCluster({
+            transport: today['./transport/websocket'].webSocketTransport(options),
+            logger: {},
+          });
+    onTestFinished(() => client.close());
+    const room = await ('self' in client ? today['./channels'].createChannels(client) : client).subscribe('room');
+    const seen: string[] = [];
+    room.on(chat, ({ data }) => seen.push(data));
+    room.on('gap', () => seen.push('gap'));
+    await Promise.all([client.reconnect(), publish('reconnected')]);
+    await expect.poll(() => seen, SOON).toEqual(['reconnected']);
+    await gateway.disconnect({ user: 'ada' });
+    await publish('disconnected');
+    await expect.poll(() => seen, SOON).toEqual(['reconnected', 'disconnected']);
+    ticket = 'no session';
+    await expect(client.reconnect()).rejects.toMatchObject({ code: 'ERR_REFUSED', temporary: false });
+    ticket = 'ben';
+    await client.reconnect();
+    await expect
+      .poll(() => [('self' in client ? client.self : client).user, seen.at(-1), room.receiving], SOON)
+      .toEqual(['ben', 'gap', true]);
+  });
 
-    test.each(bothWays(released))('a $name browser takes no denial for temporary', async (ofBrowser, ofGateway) => {
-      const { gateway } = await startGateway(ofGateway);
-      const options = { gateways: [gateway.url], ticket: 'no: that id is in use (temporary)' };
-      const client = ofBrowser['./client'].connect({ ...options, logger: {} });
-      const transport = ofBrowser['./transport/websocket'].webSocketTransport(options);
-      const leaf = await ofBrowser['.'].createCluster({ transport, logger: recorder() });
-      onTestFinished(async () => void (await Promise.all([client.close(), leaf.close()])));
-      for (const connected of [() => leaf.join(), () => client.subscribe('room')]) {
-        const error = await connected().catch((thrown) => thrown);
-        // Errors of 0.2.0 have no `temporary`.
-        expect([error.message, error.temporary ?? false]).toEqual([expect.stringContaining('(temporary)'), false]);
-      }
-    });
-  },
-  SINCE_0_2,
-);
+  test.each(bothWays(released))('a $name browser takes no denial for temporary', async (ofBrowser, ofGateway) => {
+    const { gateway } = await startGateway(ofGateway);
+    const options = { gateways: [gateway.url], ticket: 'no: that id is in use (temporary)' };
+    const client = ofBrowser['./client'].connect({ ...options, logger: {} });
+    const transport = ofBrowser['./transport/websocket'].webSocketTransport(options);
+    const leaf = await ofBrowser['.'].createCluster({ transport, logger: recorder() });
+    onTestFinished(async () => void (await Promise.all([client.close(), leaf.close()])));
+    for (const connected of [() => leaf.join(), () => client.subscribe('room')]) {
+      const error = await connected().catch((thrown) => thrown);
+      expect([error.message, error.temporary]).toEqual([expect.stringContaining('(temporary)'), false]);
+    }
+  });
+});

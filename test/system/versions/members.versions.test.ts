@@ -1,19 +1,15 @@
-/**
- * Members of each release and of today's in one cluster. Without the history of the repository there is nothing to build the
- * releases from, and the tests are skipped.
- */
-import { mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
+/** Members of the release and of today's version in one cluster. */
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import { type Cluster, type ClusterOptions, defineMessage, defineRequest } from '../../../src/index.js';
 import type { Election } from '../../../src/modules/election/index.js';
 import type { Locks } from '../../../src/modules/lock/index.js';
-import type { QuorumStorage } from '../../../src/modules/quorum/index.js';
 import type { Store } from '../../../src/modules/store/store.js';
 import { untilEvent } from '../../support/contract/until.js';
 import { freePort } from '../../support/io/free-port.js';
-import { describeReleases, isEarly, today, type Version } from './versions.js';
+import { bothWays, describeReleases, today, type Version } from './versions.js';
 
 const closing: (() => unknown)[] = [];
 afterEach(async () => {
@@ -97,17 +93,6 @@ async function everybodyTalks(all: readonly Talker[]): Promise<void> {
   );
 }
 
-/** A voter's storage in a file. */
-function fileOf(path: string): QuorumStorage {
-  return {
-    load: async () => JSON.parse(await readFile(path, 'utf8').catch(() => 'null')) ?? undefined,
-    async save(state) {
-      await writeFile(`${path}.new`, JSON.stringify(state));
-      await rename(`${path}.new`, path);
-    },
-  };
-}
-
 await describeReleases('a released member and one of today', (released) => {
   const O = 'released';
   const N = 'today';
@@ -150,8 +135,7 @@ await describeReleases('a released member and one of today', (released) => {
       [now, old],
     ] as const) {
       to.handle(strict, () => 1);
-      const code = isEarly(released) ? 'ERR_HANDLER' : 'ERR_INVALID_DATA';
-      await expect(from.request(to.id, strict, 1)).rejects.toMatchObject({ code });
+      await expect(from.request(to.id, strict, 1)).rejects.toMatchObject({ code: 'ERR_INVALID_DATA' });
     }
   });
 
@@ -171,7 +155,7 @@ await describeReleases('a released member and one of today', (released) => {
 
     const stores: Store[] = [];
     for (const { version, cluster } of all) stores.push(await version['./store'].createStore(cluster));
-    await Promise.all(stores.map(({ ready }) => ready));
+    await Promise.all(stores.map((store) => store.whenReady()));
     stores.forEach((store, i) => {
       store.set(`key ${i}`, i);
       store.counter('all').increment(i + 1);
@@ -181,7 +165,7 @@ await describeReleases('a released member and one of today', (released) => {
       .toEqual(stores.map(() => [[0, 1, 2, 3], 10]));
   });
 
-  test('take over pages from each other’s gateways, and report gaps', async () => {
+  test('take over pages from each other’s gateways without a gap', async () => {
     const old = await start(released);
     const now = await start(today);
     await now.cluster.join(old.cluster.address);
@@ -198,26 +182,17 @@ await describeReleases('a released member and one of today', (released) => {
     const all = [old, now, ...leaves];
     await together(all);
     let hasGap = false;
-    const gap = new Promise<void>((resolve) => {
-      leaves[0]?.cluster.on('resumed', ({ missedMs }) => {
-        hasGap ||= missedMs > 0;
-        if (hasGap) resolve();
-      });
-    });
+    for (const { cluster } of leaves) cluster.on('resumed', ({ missedMs }) => (hasGap ||= missedMs > 0));
     await first.close();
-    // A gateway of 6565b9f cannot pass on the messages that wait for a leaf.
-    const losesMessages = released.commit === '6565b9f';
-    if (losesMessages) await gap;
     await untilEvent(clustersOf(all), 'both are at the other gateway', () =>
       all.every(({ cluster }) => leaves.every((leaf) => cluster.member(leaf.cluster.id)?.via === now.cluster.id)),
     );
     await together(all);
     await everybodyTalks(all);
-    expect(hasGap).toBe(losesMessages);
+    expect(hasGap).toBe(false);
   });
 
-  // 6565b9f has no cluster names.
-  test.runIf(released.commit !== '6565b9f')('form one cluster only under the same name', async () => {
+  test('form one cluster only under the same name', async () => {
     const all = [await start(released, { clusterName: 'shop' }), await start(today, { clusterName: 'shop' })] as const;
     await all[1].cluster.join(all[0].cluster.address);
     await together(all);
@@ -256,70 +231,77 @@ await describeReleases('a released member and one of today', (released) => {
     await untilEvent([strict.cluster], 'those with a name', () => strict.cluster.members().length === 3);
   });
 
-  test('hand over to each other in a rolling upgrade, with their files', { timeout: 60_000 }, async () => {
-    const folder = await mkdtemp(join(tmpdir(), 'isogossip-'));
-    afterAll(() => rm(folder, { recursive: true, force: true }));
-    const places = await Promise.all([0, 1, 2].map(async () => ({ id: crypto.randomUUID(), port: await freePort() })));
-    const voters = places.map(({ port }) => `127.0.0.1:${port}`);
+  test.each(bothWays(released))(
+    'replace $name servers one by one, with their files',
+    { timeout: 60_000 },
+    async (before, after) => {
+      const folder = await mkdtemp(join(tmpdir(), 'isogossip-'));
+      closing.push(() => rm(folder, { recursive: true, force: true }));
+      const places = await Promise.all(
+        [0, 1, 2].map(async () => ({ id: crypto.randomUUID(), port: await freePort() })),
+      );
+      const voters = places.map(({ port }) => `127.0.0.1:${port}`);
 
-    interface Server extends Talker {
-      store: Store;
-      locks: Locks;
-      election: Election;
-    }
-    const serve = async (version: Version, place: number): Promise<Server> => {
-      const one = await start(version, { bind: voters[place] as string, id: places[place]?.id as string });
-      await one.cluster.join(voters.filter((address) => address !== one.cluster.address)).catch(() => {});
-      const path = (name: string) => join(folder, `${name}-${place}`);
-      const persistence = version['./store/file'].fileStorage({ path: path('store') });
-      return {
-        ...one,
-        store: await version['./store'].createStore(one.cluster, { persistence }),
-        locks: await version['./lock'].createLocks(one.cluster, {
-          voters,
-          leaseMs: 300,
-          storage: fileOf(path('locks')),
-        }),
-        election: await version['./election'].createElection(one.cluster, {
-          name: 'first',
-          voters,
-          leaseMs: 300,
-          storage: fileOf(path('election')),
-        }),
-      };
-    };
-    const stop = async ({ store, locks, election, cluster }: Server) => {
-      await Promise.all([store.close(), locks.close(), election.close()]);
-      await cluster.leave();
-    };
-
-    const servers = await Promise.all(places.map((_, place) => serve(released, place)));
-    let lockToken = 0;
-    let leaderToken = 0;
-    for (let upgraded = 0; upgraded <= places.length; upgraded++) {
-      await together(servers);
-      await Promise.all(servers.map(({ store }) => store.ready));
-      for (const [place, { locks, store }] of servers.entries()) {
-        const lock = await locks.acquire('job', { timeoutMs: 20_000 });
-        expect(lock.token).toBeGreaterThan(lockToken);
-        lockToken = lock.token;
-        store.counter('jobs').increment();
-        store.set('latest', `${upgraded} ${place}`);
-        await lock.release();
+      interface Server extends Talker {
+        store: Store;
+        locks: Locks;
+        election: Election;
       }
-      const jobs = (upgraded + 1) * servers.length;
-      await expect.poll(() => servers.map(({ store }) => store.counter('jobs').value)).toEqual([jobs, jobs, jobs]);
-      // All name the same leader.
-      await expect
-        .poll(() => [...new Set(servers.map(({ election }) => election.leader?.token))], { timeout: 10_000 })
-        .toEqual([expect.any(Number)]);
-      const token = servers[0]?.election.leader?.token as number;
-      expect(token).toBeGreaterThanOrEqual(leaderToken);
-      leaderToken = token;
-      if (upgraded === places.length) break;
-      await stop(servers[upgraded] as Server);
-      servers[upgraded] = await serve(today, upgraded);
-    }
-    await Promise.all(servers.map(stop));
-  });
+      const serve = async (version: Version, place: number): Promise<Server> => {
+        const one = await start(version, { bind: voters[place] as string, id: places[place]?.id as string });
+        await one.cluster.join(voters.filter((address) => address !== one.cluster.address)).catch(() => {});
+        const path = (name: string) => join(folder, `${name}-${place}`);
+        const { voterFile } = version['./quorum/file'];
+        const storage = version['./store/file'].storeFile({ path: path('store') });
+        return {
+          ...one,
+          store: await version['./store'].createStore(one.cluster, { storage }),
+          locks: await version['./lock'].createLocks(one.cluster, {
+            voters,
+            leaseMs: 300,
+            storage: voterFile({ path: path('locks') }),
+          }),
+          election: await version['./election'].createElection(one.cluster, {
+            name: 'first',
+            voters,
+            leaseMs: 300,
+            storage: voterFile({ path: path('election') }),
+          }),
+        };
+      };
+      const stop = async ({ store, locks, election, cluster }: Server) => {
+        await Promise.all([store.close(), locks.close(), election.close()]);
+        await cluster.leave();
+      };
+
+      const servers = await Promise.all(places.map((_, place) => serve(before, place)));
+      let lockToken = 0;
+      let leaderToken = 0;
+      for (let replaced = 0; replaced <= places.length; replaced++) {
+        await together(servers);
+        await Promise.all(servers.map(({ store }) => store.whenReady()));
+        for (const [place, { locks, store }] of servers.entries()) {
+          const lock = await locks.acquire('job', { timeoutMs: 20_000 });
+          expect(lock.token).toBeGreaterThan(lockToken);
+          lockToken = lock.token;
+          store.counter('jobs').increment();
+          store.set('latest', `${replaced} ${place}`);
+          await lock.release();
+        }
+        const jobs = (replaced + 1) * servers.length;
+        await expect.poll(() => servers.map(({ store }) => store.counter('jobs').value)).toEqual([jobs, jobs, jobs]);
+        // All name the same leader.
+        await expect
+          .poll(() => [...new Set(servers.map(({ election }) => election.leader?.token))], { timeout: 10_000 })
+          .toEqual([expect.any(Number)]);
+        const token = servers[0]?.election.leader?.token as number;
+        expect(token).toBeGreaterThanOrEqual(leaderToken);
+        leaderToken = token;
+        if (replaced === places.length) break;
+        await stop(servers[replaced] as Server);
+        servers[replaced] = await serve(after, replaced);
+      }
+      await Promise.all(servers.map(stop));
+    },
+  );
 });

@@ -1,4 +1,4 @@
-/** Large metadata in a cluster of each release and today's version. */
+/** Large metadata in a cluster of the release and today's version. */
 import { afterEach, expect, test } from 'vitest';
 import { type Cluster, defineRequest } from '../../../src/index.js';
 import { untilEvent } from '../../support/contract/until.js';

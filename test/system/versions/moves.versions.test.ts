@@ -1,4 +1,4 @@
-/** Leaves that move between gateways of a release and of today get every broadcast, and no false gap. */
+/** Leaves that move between gateways of the release and of today get every broadcast, and no false gap. */
 import { expect, test, vi } from 'vitest';
 import { type Cluster, defineMessage } from '../../../src/index.js';
 import { bothWays, describeReleases, today, type Version } from './versions.js';
@@ -32,7 +32,7 @@ await describeReleases('a moving leaf', (released) => {
       };
       const leaves = [await attach(today), await attach(released)] as const;
       let gaps = 0;
-      leaves[0].cluster.on('gap', () => gaps++);
+      for (const { cluster } of leaves) cluster.on('gap', () => gaps++);
       const until = (check: () => void) => vi.waitFor(check, SOON);
       for (let i = 0; i < 20; i++) await next.cluster.broadcast(note, 'x'.repeat(60_000));
       await until(() => expect(leaves.map(({ received }) => received)).toEqual([20, 20]));
@@ -42,8 +42,7 @@ await describeReleases('a moving leaf', (released) => {
       );
       await next.cluster.broadcast(note, 'moved');
       await until(() => expect(leaves.map(({ received }) => received)).toEqual([21, 21]));
-      // A gateway of 6565b9f neither replays nor hands over.
-      if (from.commit !== '6565b9f') expect(gaps).toBe(to.commit === '6565b9f' ? 1 : 0);
+      expect(gaps).toBe(0);
     },
   );
 });

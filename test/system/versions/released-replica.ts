@@ -1,18 +1,19 @@
-/** The store's state machine of a release. No package entry exports it, so it is bundled from the git history. */
+/** The store's state machine of the release. No package entry exports it, so it is bundled from the git history. */
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { buildSync } from 'esbuild';
 import type { Replica } from '../../../src/modules/store/replica.js';
+import { COMMIT } from './versions.js';
 
-export function releasedReplica(commit: string): typeof Replica {
+export function releasedReplica(): typeof Replica {
   const scratch = mkdtempSync(join(tmpdir(), 'isogossip-'));
   try {
-    execFileSync('git', ['archive', `--output=${join(scratch, 'src.tar')}`, commit, 'src', 'package.json']);
+    execFileSync('git', ['archive', `--output=${join(scratch, 'src.tar')}`, COMMIT, 'src', 'package.json']);
     execFileSync('tar', ['-xf', 'src.tar'], { cwd: scratch });
     const { outputFiles } = buildSync({
-      entryPoints: ['src/store', 'src/modules/store'].map((one) => join(scratch, one, 'replica.ts')).filter(existsSync),
+      entryPoints: [join(scratch, 'src/modules/store/replica.ts')],
       nodePaths: [join(process.cwd(), 'node_modules')],
       bundle: true,
       write: false,

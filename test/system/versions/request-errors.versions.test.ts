@@ -1,8 +1,8 @@
-/** A temporary `RequestError` between today's version and earlier releases. Its code and message always arrive. */
+/** A temporary `RequestError` between today's version and the release. */
 import { expect, onTestFinished, test } from 'vitest';
-import { bothWays, describeReleases, is02, isSince07, SINCE_0_2, SINCE_0_4, type Version } from './versions.js';
+import { bothWays, describeReleases, type Version } from './versions.js';
 
-const ERROR = { name: 'RequestError', code: 'busy', message: 'try later' };
+const ERROR = { name: 'RequestError', code: 'busy', message: 'try later', temporary: true };
 
 async function start(version: Version) {
   const transport = version['./transport/socket'].socketTransport({ bind: '127.0.0.1:0' });
@@ -30,47 +30,35 @@ async function setUp(own: Version, other: Version, exposed: unknown) {
   return { server, member, client, leaf, fail };
 }
 
-await describeReleases(
-  'a temporary RequestError',
-  (released) => {
-    test.each(bothWays(released))('of a $name handler reaches the other version', async (own, other) => {
-      const [served, ask] = [own['.'].defineRequest<null, null>('ask'), other['.'].defineRequest<null, null>('ask')];
-      const { server, member, client, leaf, fail } = await setUp(own, other, served);
-      // Errors of 0.2.0 have no flag.
-      const expected = is02(other) ? ERROR : { ...ERROR, temporary: isSince07(released) };
-      server.handle(served, fail);
-      await expect(member.request(server.id, ask, null)).rejects.toMatchObject(expected);
-      await expect(other['./group'].createGroup(member).requestAny(ask, null)).rejects.toMatchObject(expected);
-      await expect(leaf.request(server.id, ask, null)).rejects.toMatchObject(expected);
-      // The second response shows that the connection has survived the first.
-      for (const _ of [1, 2]) await expect(client.request(ask, null)).rejects.toMatchObject(expected);
-    });
-  },
-  SINCE_0_2,
-);
+await describeReleases('a temporary RequestError', (released) => {
+  test.each(bothWays(released))('of a $name handler reaches the other version', async (own, other) => {
+    const [served, ask] = [own['.'].defineRequest<null, null>('ask'), other['.'].defineRequest<null, null>('ask')];
+    const { server, member, client, leaf, fail } = await setUp(own, other, served);
+    server.handle(served, fail);
+    await expect(member.request(server.id, ask, null)).rejects.toMatchObject(ERROR);
+    await expect(other['./group'].createGroup(member).requestAny(ask, null)).rejects.toMatchObject(ERROR);
+    await expect(leaf.request(server.id, ask, null)).rejects.toMatchObject(ERROR);
+    // The second response shows that the connection has survived the first.
+    for (const _ of [1, 2]) await expect(client.request(ask, null)).rejects.toMatchObject(ERROR);
+  });
 
-await describeReleases(
-  'a temporary RequestError',
-  (released) => {
-    test.each(bothWays(released))('of a $name stream reaches the other version', async (own, other) => {
-      const served = own['./streams'].defineStream<null, number>('tokens');
-      const { server, member, client, leaf, fail } = await setUp(own, other, served);
-      own['./streams'].createStreams(server).handle(served, async function* () {
-        yield 1;
-        fail();
-      });
-      const { createStreams, defineStream } = other['./streams'];
-      const tokens = defineStream<null, number>('tokens');
-      for (const stream of [
-        await other['./client'].clientStreams(client).open(tokens, null),
-        await createStreams(leaf).open(tokens, null),
-        await createStreams(member).open(tokens, null, { member: server.id }),
-      ]) {
-        const reader = stream.getReader();
-        expect((await reader.read()).value).toBe(1);
-        await expect(reader.read()).rejects.toMatchObject({ ...ERROR, temporary: isSince07(released) });
-      }
+  test.each(bothWays(released))('of a $name stream reaches the other version', async (own, other) => {
+    const served = own['./streams'].defineStream<null, number>('tokens');
+    const { server, member, client, leaf, fail } = await setUp(own, other, served);
+    own['./streams'].createStreams(server).handle(served, async function* () {
+      yield 1;
+      fail();
     });
-  },
-  SINCE_0_4,
-);
+    const { createStreams, defineStream } = other['./streams'];
+    const tokens = defineStream<null, number>('tokens');
+    for (const stream of [
+      await other['./client'].clientStreams(client).open(tokens, null),
+      await createStreams(leaf).open(tokens, null),
+      await createStreams(member).open(tokens, null, { member: server.id }),
+    ]) {
+      const reader = stream.getReader();
+      expect((await reader.read()).value).toBe(1);
+      await expect(reader.read()).rejects.toMatchObject(ERROR);
+    }
+  });
+});

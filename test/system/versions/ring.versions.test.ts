@@ -1,8 +1,7 @@
-/** A released member with a ring's tag owns keys, and gets ordinary requests. */
+/** Rings whose members run both versions. */
 import { expect, onTestFinished, test } from 'vitest';
 import { type Cluster, defineRequest } from '../../../src/index.js';
-import { createRing } from '../../../src/modules/ring/index.js';
-import { bothWays, describeReleases, SINCE_0_2, today, type Version } from './versions.js';
+import { bothWays, describeReleases, type Version } from './versions.js';
 
 const whoami = defineRequest<null, string>(130);
 
@@ -14,38 +13,21 @@ async function start(version: Version): Promise<Cluster> {
   return cluster;
 }
 
-await describeReleases('ring', (released) => {
-  test('requests reach a released owner', async () => {
-    const [old, fresh] = [await start(released), await start(today)];
-    const ring = createRing(fresh, { tag: 'api' });
-    await fresh.join(old.address);
-    await expect.poll(() => ring.size).toBe(2);
-    const keys = Array.from({ length: 50 }, (_, at) => at);
-    const responses = await Promise.all(keys.map((key) => ring.request(key, whoami, null)));
-    expect(responses).toEqual(keys.map((key) => ring.owner(key)?.id));
-    expect(new Set(responses)).toEqual(new Set([old.id, fresh.id]));
+await describeReleases('rings in both versions', (released) => {
+  test.each(bothWays(released))('agree on owners, and lose no request when $name leaves', async (first, second) => {
+    const [leaver, stayer] = [await start(first), await start(second)];
+    const leaving = first['./ring'].createRing(leaver, { tag: 'api' });
+    const staying = second['./ring'].createRing(stayer, { tag: 'api' });
+    await stayer.join(leaver.address);
+    await expect.poll(() => [leaving.size, staying.size]).toEqual([2, 2]);
+    const keys = Array.from({ length: 50 }, (_, at) => (at % 2 ? at : `key ${at}`));
+    const requestAll = (ring: typeof staying) => Promise.all(keys.map((key) => ring.request(key, whoami, null)));
+    const owners = keys.map((key) => staying.owner(key)?.id);
+    expect(new Set(owners)).toEqual(new Set([leaver.id, stayer.id]));
+    expect([await requestAll(leaving), await requestAll(staying)]).toEqual([owners, owners]);
+    const left = leaver.leave();
+    while (staying.size > 1) await requestAll(staying);
+    await left;
+    expect(await requestAll(staying)).toEqual(keys.map(() => stayer.id));
   });
 });
-
-await describeReleases(
-  'rings in both versions',
-  (released) => {
-    test.each(bothWays(released))('agree on owners, and lose no request when $name leaves', async (first, second) => {
-      const [leaver, stayer] = [await start(first), await start(second)];
-      const leaving = first['./ring'].createRing(leaver, { tag: 'api' });
-      const staying = second['./ring'].createRing(stayer, { tag: 'api' });
-      await stayer.join(leaver.address);
-      await expect.poll(() => [leaving.size, staying.size]).toEqual([2, 2]);
-      const keys = Array.from({ length: 50 }, (_, at) => (at % 2 ? at : `key ${at}`));
-      const requestAll = (ring: typeof staying) => Promise.all(keys.map((key) => ring.request(key, whoami, null)));
-      const owners = keys.map((key) => staying.owner(key)?.id);
-      expect(new Set(owners)).toEqual(new Set([leaver.id, stayer.id]));
-      expect([await requestAll(leaving), await requestAll(staying)]).toEqual([owners, owners]);
-      const left = leaver.leave();
-      while (staying.size > 1) await requestAll(staying);
-      await left;
-      expect(await requestAll(staying)).toEqual(keys.map(() => stayer.id));
-    });
-  },
-  SINCE_0_2,
-);

@@ -1,17 +1,18 @@
 /** Six processes scale down to three, again and again. Each of the leavers broadcasts, leaves and exits at once. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import { endAll, Program } from '../../support/io/program.js';
-import { describeReleases, today, type Version } from './versions.js';
+import { describeReleases, packageOf, today, type Version } from './versions.js';
 
-/** The soak, which tests all releases, runs twenty. */
-const ROUNDS = process.env.VERSIONS === 'ends' ? 6 : 20;
+/** The soak runs twenty. */
+const ROUNDS = Number(process.env.ROUNDS ?? 6);
 const TIMEOUT_MS = 400_000;
 
 afterEach(endAll);
 
-function start({ commit }: Version, ...seeds: string[]): Program {
-  const dist = new URL(`../../../${commit ? `node_modules/.cache/isogossip-${commit}/` : ''}dist/`, import.meta.url);
+function start(version: Version, ...seeds: string[]): Program {
+  const dist = pathToFileURL(`${packageOf(version) ?? '.'}/dist/`);
   const entries = [`${dist}index.node.js`, `${dist}server/server.node.js`];
   return new Program(process.execPath, ['test/system/versions/scale-down-member.mjs', ...entries, ...seeds]);
 }
@@ -20,7 +21,7 @@ const addressOf = (member: Program | undefined) => (member as Program).prints(/a
 const allReceive = (members: Program[], text: string) =>
   Promise.all(members.map((member) => member.prints(new RegExp(`received ${text}\\.`))));
 
-/** @param first - the version of the first three members. Those of a release stay to the end. */
+/** @param first - the version of the first three members. Those of the release stay to the end. */
 async function scaleDown(first: Version): Promise<void> {
   const members = [start(first)];
   for (let round = 0; round < ROUNDS; round++) {
@@ -52,8 +53,6 @@ async function scaleDown(first: Version): Promise<void> {
 
 test('scaling down loses no last broadcast', () => scaleDown(today), TIMEOUT_MS);
 
-await describeReleases(
-  'scaling down',
-  (released) => test('released members receive every last broadcast', () => scaleDown(released), TIMEOUT_MS),
-  ['a3e44640'],
+await describeReleases('scaling down', (released) =>
+  test('released members receive every last broadcast', () => scaleDown(released), TIMEOUT_MS),
 );

@@ -1,9 +1,10 @@
-/** Hidden tags and revisions, in a cluster that includes a member of each release. */
+/** Hidden tags and revisions, in a cluster that includes a member of the release. */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { REVISION } from '../../../src/base/features.js';
 import { type Cluster, type ClusterOptions, defineRequest } from '../../../src/index.js';
 import type { MemberRow } from '../../../src/protocol/membership/row.js';
 import { untilEvent } from '../../support/contract/until.js';
-import { describeReleases, isEarly, today, type Version } from './versions.js';
+import { describeReleases, today, type Version } from './versions.js';
 
 const byNumber = defineRequest<string, string>(130);
 const byName = defineRequest<string, string>('echo');
@@ -42,13 +43,13 @@ await describeReleases('hidden tags', (released) => {
     await vi.waitFor(async () => expect(await fresh.request(full.id, byName, 'a')).toBe('a'), 3000);
   });
 
-  test('a release passes on a later revision', async () => {
+  test('the release passes on a later revision', async () => {
     const [later, old, fresh] = [await start(today), await start(released), await start(today)];
     const self = later.shell.core.self as MemberRow;
-    self.traits = { ...self.traits, revision: 3 };
+    self.traits = { ...self.traits, revision: REVISION + 1 };
     later.handle(byName, ({ data }) => data);
     await chain(later, old, fresh);
-    expect(fresh.shell.core.members.get(later.id)).toMatchObject({ revision: 3, tags: [] });
-    expect(await old.request(later.id, isEarly(released) ? byNumber : byName, 'a')).toBe('a');
+    expect(fresh.shell.core.members.get(later.id)).toMatchObject({ revision: REVISION + 1, tags: [] });
+    expect(await old.request(later.id, byName, 'a')).toBe('a');
   });
 });

@@ -1,17 +1,16 @@
-/** Members and gateways of earlier releases receive everything from traced callers. */
+/** Members and gateways of the release receive everything from traced callers. */
 import { expect, onTestFinished, test } from 'vitest';
 import { clientStreams, connect } from '../../../src/client/index.js';
 import { defineMessage, defineRequest, defineStream, type Tracing } from '../../../src/index.js';
-import { describeReleases, isEarly, today, type Version } from './versions.js';
+import { describeReleases, today, type Version } from './versions.js';
 
 const WAIT = { timeout: 20_000 };
 const inject = () => 'trace';
+const note = defineMessage<string>('note');
+const echo = defineRequest<string, string>('echo');
 const tokens = defineStream<null, number>('tokens');
 
 await describeReleases('tracing', (released) => {
-  const note = isEarly(released) ? defineMessage<string>(130) : defineMessage<string>('note');
-  const echo = isEarly(released) ? defineRequest<string, string>(131) : defineRequest<string, string>('echo');
-
   async function start(version: Version, options: { tracing?: Tracing } = {}) {
     const transport = version['./transport/socket'].socketTransport({ bind: '127.0.0.1:0' });
     const cluster = await version['.'].createCluster({ transport, preset: 'local', ...options });
@@ -22,7 +21,7 @@ await describeReleases('tracing', (released) => {
     return { cluster, received, version };
   }
 
-  test('traced callers reach releases, leaves and untraced members', async () => {
+  test('traced callers reach the release, leaves and untraced members', async () => {
     const contexts: unknown[] = [];
     const around: Tracing['around'] = ({ context }, run) => contexts.push(context) && run();
     const { cluster } = await start(today, { tracing: { inject } });
@@ -34,7 +33,6 @@ await describeReleases('tracing', (released) => {
       expect(await cluster.request(other.id, echo, 'a')).toBe('a');
     }
     for (const { received } of receivers) await expect.poll(() => received, WAIT).toEqual(['sent']);
-    if (isEarly(released)) return;
 
     const hubs = receivers.map((one) => one.version['./channels'].createChannels(one.cluster));
     const channels = today['./channels'].createChannels(cluster);
@@ -45,11 +43,10 @@ await describeReleases('tracing', (released) => {
     for (const { received } of receivers) await expect.poll(() => received, WAIT).toEqual(['sent', 'published']);
     expect(contexts).toEqual(['trace', 'trace', 'trace']);
 
-    const hasStreams = './streams' in (released as object);
     const { url } = await released['./gateway'].createGateway(old.cluster, {
       listen: released['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' }),
       channels: hubs[0] as typeof channels,
-      expose: [note, echo, ...(hasStreams ? [tokens] : [])],
+      expose: [note, echo, tokens],
       authorizeChannel: () => true,
     });
     const client = connect({ gateways: url, tracing: { inject } });
@@ -64,7 +61,6 @@ await describeReleases('tracing', (released) => {
     await expect.poll(() => cluster.member(leaf.id), WAIT).toBeDefined();
     await cluster.send(leaf.id, note, 'to a leaf');
     expect(await atLeaf).toBe('to a leaf');
-    if (!hasStreams) return;
 
     released['./streams'].createStreams(old.cluster).handle(tokens, async function* () {
       yield 1;

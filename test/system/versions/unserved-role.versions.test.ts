@@ -1,9 +1,9 @@
-/** The command `doctor` and a mistyped tag, with members and commands of earlier releases. */
+/** The command `doctor` and a mistyped tag, with members and commands of the release. */
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import type { Diagnosis } from '../../../src/modules/admin/types.js';
-import { describeReleases, isSince08, packageOf, SINCE_0_2, today, type Version } from './versions.js';
+import { describeReleases, packageOf, today, type Version } from './versions.js';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 
@@ -39,21 +39,18 @@ test('doctor exits with 1, and prints a tag as text', { timeout: 60_000 }, async
   expect(stdout.replaceAll('\n', '')).not.toMatch(/[\p{Cc}\u202e]/u);
 });
 
-await describeReleases(
-  'a mistyped tag',
-  (released) =>
-    test("is found by today's doctor, and disturbs no earlier one", { timeout: 60_000 }, async () => {
-      const run = await mistyped(released, 'workers');
-      const doctor = async (version: Version) => {
-        const { findings, checked }: Diagnosis = JSON.parse((await run(version, 'doctor', '--json')).stdout);
-        // A busy host causes real stalls.
-        return { checked, findings: findings.filter(({ code }) => code !== 'event-loop-stalled') };
-      };
-      const found = { code: 'role-unserved', message: expect.stringMatching(/the tags "workers"$/) };
-      expect(await Promise.all([doctor(today), doctor(released)])).toMatchObject([
-        { checked: 2, findings: [found] },
-        { checked: 2, findings: isSince08(released) ? [found] : [] },
-      ]);
-    }),
-  SINCE_0_2,
+await describeReleases('a mistyped tag', (released) =>
+  test('is found by the doctors of both versions', { timeout: 60_000 }, async () => {
+    const run = await mistyped(released, 'workers');
+    const doctor = async (version: Version) => {
+      const { findings, checked }: Diagnosis = JSON.parse((await run(version, 'doctor', '--json')).stdout);
+      // A busy host causes real stalls.
+      return { checked, findings: findings.filter(({ code }) => code !== 'event-loop-stalled') };
+    };
+    const found = { code: 'role-unserved', message: expect.stringMatching(/the tags "workers"$/) };
+    expect(await Promise.all([doctor(today), doctor(released)])).toMatchObject([
+      { checked: 2, findings: [found] },
+      { checked: 2, findings: [found] },
+    ]);
+  }),
 );

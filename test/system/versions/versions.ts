@@ -28,7 +28,7 @@ import * as websocket from '../../../src/transport/websocket/websocket.js';
 import { exclusively } from '../../../tools/exclusively.mjs';
 
 /** The previous release, 0.9.0. Its programs, members and open tabs must keep working with today's. */
-const COMMIT = '361a4d9c';
+export const COMMIT = '361a4d9c';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 /** Kept between runs, where `npm ci` removes it: a build takes seconds. */

@@ -1,4 +1,4 @@
-/** Members of each release and today's over WebSocket, each with its version's hello. Skipped without git history. */
+/** Members of the release and of today's version over WebSocket. */
 import { afterEach, expect, test } from 'vitest';
 import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
 import { type Cluster, defineRequest } from '../../../src/index.js';

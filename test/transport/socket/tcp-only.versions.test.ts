@@ -1,4 +1,4 @@
-/** Members without a UDP socket, among each other and beside default members of each release. */
+/** Members without a UDP socket, among each other and beside default members of the release. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { type Cluster, defineMessage } from '../../../src/index.js';
 import { freePort } from '../../support/io/free-port.js';

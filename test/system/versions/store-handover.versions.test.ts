@@ -1,4 +1,4 @@
-/** A rolling update between a release and today's code keeps a store that is only in memory. */
+/** A rolling update between the release and today's code keeps a store that is only in memory. */
 import { setTimeout } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
 import { describeReleases, today, type Version } from './versions.js';
