@@ -27,7 +27,7 @@ function connection(batches: Batches, now: () => number, mayMerge = false) {
   const owner = {
     socket: { usable: true, retainedBytes: 0, passes: () => true, write: vi.fn(() => WRITTEN), destroy() {} },
     limits: { queueBytesMax: 1_000_000 },
-    channels: { revision: mayMerge ? 3 : undefined },
+    channels: mayMerge ? {} : undefined,
     host: { batches, drop() {} },
     isOpen: true,
   };

@@ -1,6 +1,6 @@
 /** A payload above any limit fails with that limit's name, and its connection stays. */
 import { describe, expect, test } from 'vitest';
-import { CLIENT_HEAD_BYTES_MIN, payloadTooLarge } from '../../src/base/payload-limit.js';
+import { CLIENT_HEAD_BYTES_MIN } from '../../src/base/payload-limit.js';
 import type { Subscription } from '../../src/client/index.js';
 import type { ConnectionLimits, Gateway } from '../../src/gateway/gateway.js';
 import { type ClusterOptions, defineMessage, defineRequest } from '../../src/index.js';
@@ -142,8 +142,4 @@ test('a response above the frame fails its request at once', async () => {
 test("the terms reserve only a client's smallest header", () => {
   const request = { kind: 'request', call: 1, type: 1, payload: new Uint8Array(128) } as const;
   expect(TO_GATEWAY.encode(request, new Writer())).toHaveLength(128 + CLIENT_HEAD_BYTES_MIN);
-});
-
-test('at an older gateway, the error names both candidates', () => {
-  expect(payloadTooLarge('data', 9, 8)).toContain('limits.payloadBytesMax or limits.bytesPerS');
 });

@@ -1,5 +1,7 @@
 /** Unknown senders, false claims and wrong clocks are rejected and counted, in bounded memory. */
+
 import { expect } from 'vitest';
+import { REVISION } from '../../src/base/features.js';
 import { memberIdFromBytes } from '../../src/base/member-id.js';
 import { Random } from '../../src/protocol/random.js';
 import type { Simulation } from '../../src/testing/index.js';
@@ -28,6 +30,7 @@ function invent(sim: Simulation, random: Random, aheadMs = 0): MemberRecord {
     incarnation: hlc(sim, aheadMs),
     state: 'alive',
     dialect: 'native',
+    revision: REVISION,
     bilingual: false,
     version: hlc(sim, aheadMs),
     address: `nowhere-${random.uint32()}`,

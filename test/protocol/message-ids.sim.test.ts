@@ -2,7 +2,6 @@
 import { expect, test } from 'vitest';
 import { Hlc } from '../../src/base/hlc.js';
 import type { Core } from '../../src/protocol/member.js';
-import type { MemberRow } from '../../src/protocol/membership/row.js';
 import { Random } from '../../src/protocol/random.js';
 import { createSimulation } from '../../src/testing/index.js';
 import { upTo } from '../support/sim/cluster.js';

@@ -112,16 +112,19 @@ test('bundles and packets respect a small frame limit', () => {
   for (let ack = receipts.shift(); ack; ack = receipts.shift()) {
     packets.push(...gossips(core.handle({ type: 'packet', packet: ack, source: { reliable: true } }, nowMs + 1)));
   }
-  const relays = packets.filter((one) => one.type === 'relay');
-  const messagesOut = relays.flatMap((one) => one.messages);
-  const bytesOf = (isOwn: boolean) =>
-    messagesOut.reduce(
-      (sum, { origin, payload }) => sum + (isOwn === (origin === core.self.id) ? payload.length : 0),
-      0,
-    );
-  expect(bytesOf(false)).toBeGreaterThanOrEqual(1000);
-  // Bundles may travel in pieces.
-  expect(bytesOf(true)).toBeGreaterThanOrEqual(2 * 100 * 500);
+  // A bundle may travel in pieces, which each feed sends in order.
+  const pieces = new Map<bigint, Uint8Array>();
+  const parts = packets.flatMap((one) => {
+    if (one.type !== 'relay') return [];
+    if (one.total === 0) return one.messages.flatMap(unpack);
+    const message = one.messages[0] as ChainedMessage;
+    const payload = pieces.get(message.messageId) ?? new Uint8Array(one.total);
+    pieces.set(message.messageId, payload);
+    payload.set(message.payload, one.offset);
+    return one.offset + message.payload.length === one.total ? unpack({ ...message, payload }) : [];
+  });
+  expect(new Set(parts.filter(({ payload }) => payload.length === 1)).size).toBe(1000);
+  expect(parts.filter(({ payload }) => payload.length === 500)).toHaveLength(200);
   const sizes = packets.map((one) => encodePacket(one, ENV).length);
   expect(Math.max(...sizes)).toBeLessThan(frameBytesMax);
 });

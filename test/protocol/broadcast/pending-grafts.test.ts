@@ -7,6 +7,7 @@ import { idOf } from '../../support/one-core.js';
 test.each([
   { peer: 'live', others: 'silent', seconds: 60 },
   { peer: 'live', others: 'refusing', seconds: 60 },
+  { peer: 'dead', others: 'silent', seconds: 60 },
   { peer: 'dead', others: 'dead', seconds: 10 },
   { peer: 'refusing', others: 'refusing', seconds: 1 },
 ])('waits $seconds s for a $peer peer beside $others ones', ({ peer, others, seconds }) => {

@@ -118,7 +118,7 @@ test('grafts a lazy link whose peer becomes the parent', () => {
   const { broadcast, members } = triangle();
   broadcast(1n);
   const { context, tree } = members[1];
-  const rest = { messageType: 128, hops: 1, reliable: true, tag: '', payload: new Uint8Array(1) };
+  const rest = { previous: 1n, messageType: 128, hops: 1, reliable: true, tag: '', payload: new Uint8Array(1) };
   tree.onGossip({ from: idOf(2), messages: [{ origin: idOf(0), messageId: 2n, ...rest }] }, { reliable: true });
   expect(context.pass(0).map(({ to, packet }) => `${packet.type} ${to}`)).toContain('graft m2');
 });

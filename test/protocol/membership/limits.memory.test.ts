@@ -1,5 +1,7 @@
 /** The heap cost of a member after garbage collection, for rows decoded from packets. */
+
 import { assert, beforeAll, test } from 'vitest';
+import { REVISION } from '../../../src/base/features.js';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
 import type { Metadata } from '../../../src/base/metadata.js';
 import { uuidV7 } from '../../../src/cluster/uuid.js';
@@ -48,6 +50,7 @@ function bytesPerMember(metadataOf: (n: number) => Metadata, isNews = false): nu
         incarnation: hlcAt(-n),
         state: 'alive',
         dialect: 'native',
+        revision: REVISION,
         bilingual: false,
         version: hlcAt(-n),
         address: `10.1.${n >> 8}.${n & 255}:8000`,

@@ -9,6 +9,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { assert } from 'vitest';
+import { REVISION } from '../../../src/base/features.js';
 import { Hlc } from '../../../src/base/hlc.js';
 import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
 import { msgpack } from '../../../src/codec/msgpack.js';
@@ -261,6 +262,7 @@ export function inventedRecord(n: number, more: Partial<MemberRecord> = {}): Mem
     incarnation: timeIn(),
     state: 'alive',
     dialect: 'native',
+    revision: REVISION,
     bilingual: false,
     version: timeIn(),
     address: inventedAddress(n),

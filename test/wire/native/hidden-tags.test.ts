@@ -16,7 +16,7 @@ function read(tags: string[]): unknown {
   return record;
 }
 
-test('writes hidden tags, and no r2', () => {
+test('writes hidden tags after the visible ones', () => {
   const record = { ...FIELDS, tags: ['api'] } as unknown as MemberRecord;
   expect(withHiddenTags(record, DEFAULT_LIMITS)).toEqual(['api', ...[1, 2, 4, 0, 5].map((i) => TAGS[i])]);
 });

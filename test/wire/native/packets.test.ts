@@ -82,7 +82,15 @@ const news: fc.Arbitrary<MemberUpdate[]> = fc.array(
 );
 
 const extensions = fc.record({ idInUseAt: text }, { requiredKeys: [] });
-const terms = fc.record({ messages: u32, bytes: u32, payloadBytesMax: u32, metadataBytesMax: u32 });
+const terms = fc.record({
+  messages: u32,
+  bytes: u32,
+  payloadBytesMax: u32,
+  metadataBytesMax: u32,
+  payloadOption: text,
+  frameBytesMax: u32,
+  burst: fc.record({ messages: u32, bytes: u32 }),
+});
 const leafExtensions = fc.record({ terms }, { requiredKeys: [] });
 const type = <T extends NativePacket['type']>(name: T) => fc.constant(name);
 // Few origins, so that consecutive messages often share one.
