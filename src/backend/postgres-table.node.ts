@@ -1,12 +1,10 @@
 /**
  * Chooses and creates a cluster's table in Postgres. Unless the URL names a schema, that is the private table if it has
- * the cluster's rows, or else the public one if it exists. Release 0.4.0 knows only the public one. A cluster must
- * never use the records of both, so each statement on a record also checks that the choice still holds. A private table
- * with row-level security was created for a URL that names its schema, possibly by another application with the same
- * cluster name. So it never replaces the public one.
+ * the cluster's rows, or else the public one if it exists. A cluster must never use the records of both, so each
+ * statement on a record also checks that the choice still holds. A private table with row-level security was created for
+ * a URL that names its schema, possibly by another application with the same cluster name. So it never replaces the
+ * public one.
  */
-import { randomUUID } from 'node:crypto';
-import { decodeRecord, encodeRecord } from '../modules/lock/record.js';
 import { codeOf } from './adapter.node.js';
 
 /** @internal */
@@ -39,7 +37,7 @@ const CREATE_LOCK = "x'69736f676f737369'::bigint";
 const CREATED_TWICE = ['42P06', '42P07', '42710', '23505'];
 const TWO_TABLES =
   'this cluster uses the table isogossip.isogossip, but a replica is registered in public.isogossip, so locks and ' +
-  'jobs stop here until it is gone. Upgrade replicas of isogossip 0.4.0, or add ?schema=isogossip to their URL';
+  'jobs stop here until it is gone. Stop that replica, or add ?schema=isogossip to its URL';
 const STRANDED_LOGS =
   'this cluster has durable stores in public.isogossip, and also rows in isogossip.isogossip. Give all replicas the ' +
   "same URL, and delete the cluster's rows from the table that is outdated";
@@ -117,7 +115,7 @@ export class Tables {
     return choice;
   }
 
-  /** A public table that was dropped while in use returns there, because replicas of 0.4.0 may share it. */
+  /** A public table that was dropped while in use returns there, because other replicas may still use it. */
   async create(): Promise<void> {
     const mayChoose = this.named === PUBLIC && this.#schema !== PUBLIC;
     // Statements in one query are one transaction.
@@ -127,8 +125,8 @@ export class Tables {
   }
 
   /**
-   * Deletes the cluster's public rows, so that the next replica of 0.4.0 starts with a closed record again. A private
-   * record that is older than its public one goes too: it has lower tokens, and lacks that one's holders and firings.
+   * Deletes the cluster's public rows, so that only one table has its records. A private record that is older than its
+   * public one goes too: it has lower tokens, and lacks that one's holders and firings.
    */
   async removeLeftovers(): Promise<void> {
     const term = (row: string) => `substring(${row}.value from '"term":([0-9]+)')::numeric`;
@@ -164,13 +162,12 @@ export class Tables {
     if (inPublic === 'logs') return { ...blocked, conflict: STRANDED_LOGS };
     if (inPublic === 'rows') return { ...blocked, hasLeftovers: true };
     if (inPublic === 'unreadable') {
-      const cause = 'this role cannot read public.isogossip, where replicas of isogossip 0.4.0 may hold the same locks';
+      const cause = 'this role cannot read public.isogossip, where other replicas may hold the same locks';
       return {
         ...blocked,
         conflict: `${cause}. If none does, add ?schema=isogossip to the URL. ${this.rightsFix(PUBLIC)}`,
       };
     }
-    await this.#delayPublicRecords();
     return { ...blocked, conflict: TWO_TABLES, allowsLogs: true };
   }
 
@@ -186,25 +183,6 @@ export class Tables {
     } catch (error) {
       if (codeOf(error) === '42501') return 'unreadable';
       throw error;
-    }
-  }
-
-  /** Keeps each new public record closed until the sessions of the private one have expired, if those are longer. */
-  async #delayPublicRecords(): Promise<void> {
-    const pairs = await this.query(
-      `select stray.version, stray.value, own.value as own from ${tableIn(PUBLIC)} stray
-      join ${tableIn(PRIVATE)} own using (cluster, kind, name) where cluster = $1 and stray.value like '%"term":0,%'`,
-      [this.cluster],
-    );
-    for (const { version, value, own } of pairs) {
-      const record = decodeRecord(String(value));
-      const longestMs = Math.max(...decodeRecord(String(own)).table.sessions.map(({ ttlMs }) => ttlMs));
-      if (longestMs <= record.longestMs) continue;
-      const values = [this.cluster, version, encodeRecord({ ...record, longestMs }), randomUUID()];
-      await this.query(
-        `update ${tableIn(PUBLIC)} set value = $3, version = $4 where cluster = $1 and version = $2`,
-        values,
-      );
     }
   }
 }

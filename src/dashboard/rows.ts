@@ -115,7 +115,7 @@ function someNames(ids: readonly string[], name: (id: string) => string): string
 
 function totalsOf({ members, quorums, stores, gateways }: ClusterReport): Partial<Overview> {
   const backends = members.flatMap(({ backend }) => backend ?? []);
-  const gauges = members.flatMap((member) => member.gauges ?? []);
+  const gauges = members.map((member) => member.gauges);
   if (gauges.length === 0) return {};
   const sum = (values: number[]) => values.reduce((a, b) => a + b, 0);
   return {

@@ -43,7 +43,7 @@ function tables({ members, unanswered, quorums, stores, gateways }: ClusterRepor
     ...section(
       ['MEMBER', 'OVERDUE SCHEDULES', 'UNSAVED WRITES', 'STATE FOLLOWERS'],
       members.flatMap(({ address, gauges }) => {
-        const values = gauges ? [gauges.overdueSchedules, gauges.unsavedWrites, gauges.stateFollowers] : [];
+        const values = [gauges.overdueSchedules, gauges.unsavedWrites, gauges.stateFollowers];
         return values.some(Boolean) ? [[address, ...values]] : [];
       }),
     ),

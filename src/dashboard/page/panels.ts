@@ -66,7 +66,7 @@ export function showCalls({ calls, leaders }: Overview): void {
       ? failures.map(([code, times]) => element('span', 'pair', element('code', '', code), ` ${count(times)}`))
       : '0',
   ]);
-  const empty = calls ? 'No server has made a call.' : 'No server reports its calls. Older versions do not count them.';
+  const empty = calls ? 'No server has made a call.' : 'No server reports its calls.';
   fill(at('call-table'), [
     table(['Request', 'Now', 'Calls', 'Failures'], rows, empty),
     ...(calls ? more(calls, 'p') : []),

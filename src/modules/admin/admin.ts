@@ -118,18 +118,20 @@ async function explain(error: GossipError, address: string, options: AdminOption
   if (transport.name === 'relay') {
     return new GossipError('ERR_TIMEOUT', `no response from ${address}: it has just crashed, or is paused`);
   }
-  /** The start of a Go peer's request. Every release responds to it or closes the connection at once. */
+  /** The start of a Go peer's request. A member responds to it or closes the connection at once. */
   const GO_REQUEST = Uint8Array.of(0x10, 0x40, 0, 0, 0, 0);
   const reacts = await transport.request(address, GO_REQUEST, { timeoutMs: 1000 }).then(
     () => true,
     (failure) => /without a response|status 400/.test(errorMessage(failure)),
   );
-  const older = 'an older version of isogossip or the Go library';
   // Our HTTP listener also closes the connection, so it looks the same.
-  const fix = 'join an upgraded member, or pass its URL if it uses the HTTP or WebSocket transport';
+  const fix = 'join an isogossip member, or pass its URL if it uses the HTTP or WebSocket transport';
   return reacts
-    ? new GossipError('ERR_REFUSED', `${address} ignores admin requests, so it runs ${older}; ${fix}`)
-    : new GossipError('ERR_TIMEOUT', `no response from ${address}: it is paused, behind a firewall, or runs ${older}`);
+    ? new GossipError('ERR_REFUSED', `${address} ignores admin requests, so it runs the Go library; ${fix}`)
+    : new GossipError(
+        'ERR_TIMEOUT',
+        `no response from ${address}: it is paused, behind a firewall, or runs the Go library`,
+      );
 }
 
 function operate(session: AdminSession, close: () => Promise<void>): Operator {

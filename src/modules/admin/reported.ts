@@ -5,7 +5,6 @@
  */
 import type { CounterName } from '../../base/core-metrics.js';
 import type { HealthReason } from '../../base/health-reason.js';
-import type { Report } from './calls.js';
 import type { Examination } from './diagnose.js';
 import { type Names, namesOf } from './names.js';
 import { type Group, groupBy } from './status.js';
@@ -157,10 +156,6 @@ function patternOf({ kind, text }: HealthReason): string {
   return `${kind} ${kind === 'advice' ? text : text.replace(/[\w.:/[\]-]+/g, (word) => (/\d/.test(word) ? '' : word))}`;
 }
 
-function reasonsOf({ reasons }: Report): readonly HealthReason[] {
-  return reasons ?? [];
-}
-
 function healthNotes(examinations: Group<Examination>, names: Names): Note[] {
   const ids = new Map<string, string>();
   for (const { id, address } of examinations.flatMap((facts) => [...facts.members, ...facts.reports])) {
@@ -174,9 +169,9 @@ function healthNotes(examinations: Group<Examination>, names: Names): Note[] {
     const latest = reports.at(-1) ?? reports[0];
     const { id: by, address, health } = latest;
     if (health.status === 'leaving' || health.status === 'closed') return [];
-    const before = new Set(reasonsOf(reports[0]).map(patternOf));
+    const before = new Set(reports[0].reasons.map(patternOf));
     // The first reason restates the status, which is already checked. Transient reasons are ignored.
-    const reasons = reasonsOf(latest).slice(health.status === 'connected' ? 0 : 1);
+    const reasons = latest.reasons.slice(health.status === 'connected' ? 0 : 1);
     return reasons
       .filter((reason) => before.has(patternOf(reason)))
       .map((reason) => {

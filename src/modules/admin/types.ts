@@ -43,10 +43,10 @@ export interface MemberStatus extends MemberRef {
     readonly framesSent: number;
     readonly framesReceived: number;
   };
-  /** Absent without a backend, and up to version 0.4.0. `errors` is a total, and `latencyMs` of the latest call. */
+  /** Absent without a backend. `errors` is a total, and `latencyMs` of the latest call. */
   readonly backend?: { readonly down: boolean; readonly errors: number; readonly latencyMs: number };
-  /** Current values. Absent up to version 0.4.0. */
-  readonly gauges?: {
+  /** Current values. */
+  readonly gauges: {
     readonly overdueSchedules: number;
     readonly unsavedWrites: number;
     readonly stateFollowers: number;

@@ -1,6 +1,4 @@
-/**
- * The latest firing and the unfinished runs of each schedule, replicated beside the lock table.
- */
+/** The latest firing and the unfinished runs of each schedule, replicated beside the lock table. */
 import type {
   FireCommand,
   FireResponse,
@@ -130,7 +128,6 @@ export class Firings {
     this.#unknownUntilMs = all?.unknownUntilMs ?? unknownUntilMs;
     this.#rows.clear();
     for (const row of all?.rows ?? []) this.#rows.set(row[0], row);
-    // Up to 0.9.0, a small table was saved as records.
     for (const { schedule, confirms, runs = [], ...record } of latest)
       if (!markOf(schedule)) this.#set(schedule, { ...record, ...NO_RUNS, confirms: confirms === true, runs });
     for (const { schedule, atMs } of latest) this.#mark(schedule, atMs);

@@ -11,7 +11,7 @@ interface Envelope {
   readonly q: string;
   /** With automatic voters: the id of the sender's quorum. */
   readonly o?: string | undefined;
-  /** Asks for responses over a connection, because datagrams seem to be lost. Ignored up to version 0.2.0. */
+  /** Asks for responses over a connection, because datagrams seem to be lost. */
   readonly r?: boolean | undefined;
   readonly m: unknown;
 }

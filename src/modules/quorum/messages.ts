@@ -30,15 +30,15 @@ type Body =
       readonly forced: boolean;
       readonly anew: boolean;
       readonly names: readonly string[];
-      /** The candidate's wall clock. Version 0.1.0 (6565b9f) omits it, and derives terms from milliseconds. */
-      readonly wallMs?: number | undefined;
+      /** The candidate's wall clock. Without it, a new voter of 0.9.0 raises its term. */
+      readonly wallMs: number;
     }
   | {
       readonly type: 'vote-reply';
       readonly term: number;
       readonly pre: boolean;
       readonly granted: boolean;
-      /** The voter's wall clock. */
+      /** The voter's wall clock, in the reply to a pre-vote. */
       readonly wallMs?: number | undefined;
     }
   | Append
@@ -65,8 +65,8 @@ interface Append {
   readonly commit: number;
   /** The leader is ready, and may lead. */
   readonly leads: boolean;
-  /** The leader's `leaseMs`, which its followers honor. Absent up to version 0.2.0. */
-  readonly leaseMs?: number | undefined;
+  /** The leader's `leaseMs`, which its followers honor. */
+  readonly leaseMs: number;
   /** Present when the follower's log ends before the leader's first entry. */
   readonly snapshot?: Snapshot;
 }
@@ -130,7 +130,7 @@ const SHAPES: Record<QuorumMessage['type'], Shape> = {
     forced: isFlag,
     anew: isFlag,
     names: isList(isText),
-    wallMs: isOptional(isTime),
+    wallMs: isTime,
   },
   'vote-reply': { term: isCount, pre: isFlag, granted: isFlag, wallMs: isOptional(isTime) },
   append: {
@@ -141,7 +141,7 @@ const SHAPES: Record<QuorumMessage['type'], Shape> = {
     entries: isList(isEntry),
     commit: isCount,
     leads: isFlag,
-    leaseMs: isOptional(isLease),
+    leaseMs: isLease,
     snapshot: isOptional(isSnapshot),
   },
   'append-reply': { term: isCount, sentAtMs: isTime, match: isMatch, lastIndex: isCount, eligible: isFlag },

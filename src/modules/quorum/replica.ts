@@ -19,7 +19,7 @@ import type { QuorumMessage, SavedState, Unsigned } from './messages.js';
  * clock rates may be off by 10% each way: 1.1 / 0.9, rounded up.
  */
 const ELECTION_PER_LEASE = 1.25;
-/** The time in a reply that must not extend a lease: before all clocks, and valid for every version. */
+/** The time in a reply that must not extend a lease: before all clocks. */
 const NEVER_MS = -1e100;
 /** The log is compacted after this many applied entries. Source: guess; they fit in a small message. */
 const LOG_MAX = 64;
@@ -482,7 +482,7 @@ export class Replica {
   }
 
   /** A heartbeat of the leader extends the promise. A delayed one does not: a later one has already done so. */
-  #follow({ from, leads, sentAtMs, leaseMs = this.options.leaseMs }: QuorumMessage & { type: 'append' }): void {
+  #follow({ from, leads, sentAtMs, leaseMs }: QuorumMessage & { type: 'append' }): void {
     /** This many consecutive newer heartbeats (two leases) prove that the leader is alive. Source: guess. */
     const LIVES = 8;
     if (sentAtMs < this.#latest.sentAtMs) return;

@@ -30,9 +30,9 @@ export interface VoterResponse {
   readonly leader?: string | undefined;
   readonly token: number;
   readonly voters: readonly string[];
-  /** The option `voters`; empty for automatic voters. Absent before 0.2.0. */
+  /** The option `voters`; empty for automatic voters. Absent beside an `outcome`. */
   readonly listed?: readonly string[];
-  /** Whether the voter takes part in decisions. `ends`: it is closing. Version 0.1.0 (6565b9f) omits this. */
+  /** Whether the voter takes part in decisions. `ends`: it is closing. Absent if the member is no voter. */
   readonly standing?: Standing | 'ends';
 }
 

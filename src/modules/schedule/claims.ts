@@ -47,11 +47,11 @@ interface RunState {
   /** The token of the run, if it has a start and no end. */
   readonly token: number | undefined;
   readonly starts: number;
-  readonly heldToken: number | undefined;
+  readonly heldToken: number;
   readonly mayRetry: boolean;
   /** The voters have not granted it, and never will. */
   readonly isRefused: boolean;
-  /** Only the latest skipped firing is recorded, and members of 0.2.0 record no start. */
+  /** Only the latest skipped firing is recorded, and the record of a start may have failed. */
   readonly maybeSkipped: boolean;
   readonly isPending: boolean;
   readonly ledMs: number;
@@ -239,7 +239,7 @@ export class Claims {
     }
   }
 
-  /** Records a time as the firing of a second schedule, which is where 0.2.0 looks for it. */
+  /** Records a time as the firing of a second schedule, which the voters keep in the row of this one. */
   #mark(kind: string, atMs: number): Promise<void> {
     return this.locks.markFiring(this.#key(kind), atMs);
   }

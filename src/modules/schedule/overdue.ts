@@ -43,11 +43,11 @@ export class Progress {
       if (isNew) this.advance(nowMs);
       return;
     }
-    const runs = records?.runs ?? [];
-    this.advance(Math.max(records?.doneMs ?? 0, ...runs.map(([runMs]) => runMs)));
+    const { doneMs, runs } = records;
+    this.advance(Math.max(doneMs, ...runs.map(([runMs]) => runMs)));
     if (isPending || (heldToken && heldToken === this.#heldToken)) return;
     this.#heldToken = heldToken;
-    // A member of 0.2.0 records no run.
+    // The record of a run's start may have failed.
     if (!runs.some(([, token]) => token === heldToken)) this.advance(atMs);
   }
 }

@@ -29,8 +29,8 @@ const OPENING_MS = 2000;
 
 /**
  * The start of every lock of this process. The UUID tells copies of this module apart. A whole lock
- * is `pid uuid:descriptor`, followed on Linux by `thread start boot`. Older versions write no
- * descriptor, and the oldest reads only the pid.
+ * is `pid uuid:descriptor`, followed on Linux by `thread start boot`. A lock that an earlier release
+ * has left behind may have no descriptor.
  */
 const OURS = `${process.pid} ${randomUUID()}`;
 

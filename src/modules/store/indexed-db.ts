@@ -196,7 +196,7 @@ async function readAll(connection: IDBDatabase): Promise<StoredChange> {
   return { put, drop: [], floor: (floor as number | undefined) ?? 0 };
 }
 
-/** The index of the item that follows an entry's value. Older versions ignore that item. */
+/** The index of the item that follows an entry's value. */
 const NANOSECONDS = 8;
 
 type FineDate = Date & { nanoseconds?: number };

@@ -14,7 +14,7 @@ import { Redating, type RedatingReplica } from './redate.js';
 import { isMark, markOf, memberOf } from './seen.js';
 import { TimeQuery } from './time-query.js';
 
-/** Precedes the offset in a mark of drafts. Earlier releases take it for an unknown member's id. */
+/** Precedes the offset in a mark of drafts. */
 const DRAFTS = '@';
 
 interface LeafReplica extends RedatingReplica {

@@ -30,7 +30,7 @@ export class LeaseHold {
   }
 
   /** A recovery must also wait out the leases of voters with other options, which may all be gone by then. */
-  onStatus({ longestMs, grantsMs = longestMs }: Status, isLed: boolean): void {
+  onStatus({ longestMs, grantsMs }: Status, isLed: boolean): void {
     const { nowMs, options } = this.pilot;
     // While there is a leader, only values at first hand count, so that those of former replicas expire.
     const ms = isLed ? grantsMs : longestMs;

@@ -44,7 +44,7 @@ export class PeerStatuses {
       role: before.status.role,
       drains: before.status.drains && (status.drains || status.role === 'candidate'),
     };
-    const startMs = Math.min(before?.startMs ?? nowMs, nowMs - (status.ageMs ?? 0));
+    const startMs = Math.min(before?.startMs ?? nowMs, nowMs - status.ageMs);
     this.#peers.delete(name);
     this.#peers.set(name, { status: { ...status, ...leave }, atMs: nowMs, startMs });
     for (const [oldest, { atMs }] of this.#peers) {
@@ -108,7 +108,7 @@ export class PeerStatuses {
     const leaves = own.role === 'leaving';
     // A voter that leaves cannot wait long for a change that a crashed voter blocks.
     const silenceMs = leaves || next.some((id) => this.isLeaving(nameOf(id))) ? leaseMs : ABSENT * leaseMs;
-    const staying: Candidate[] = leaves ? [] : [{ id: replica.id, eligible: replica.eligible, ageMs: own.ageMs ?? 0 }];
+    const staying: Candidate[] = leaves ? [] : [{ id: replica.id, eligible: replica.eligible, ageMs: own.ageMs }];
     const silent: string[] = [];
     for (const id of this.#seatEndsMs.keys()) if (!next.includes(id)) this.#seatEndsMs.delete(id);
     for (const id of next) {
@@ -124,7 +124,7 @@ export class PeerStatuses {
       }
       if (!this.#seatEndsMs.has(id)) {
         const wasNew = peer !== undefined && peer.atMs - peer.startMs < startUpMs(leaseMs);
-        const isNewer = wasNew && nowMs - peer.startMs + leaseMs < (own.ageMs ?? 0);
+        const isNewer = wasNew && nowMs - peer.startMs + leaseMs < own.ageMs;
         this.#seatEndsMs.set(id, nowMs + (isNewer ? VACANT : RESERVED) * leaseMs);
         if (wasNew) this.#failedAtMs = nowMs;
       }

@@ -58,11 +58,10 @@ export interface Status {
   readonly view?: View | undefined;
   /** From a leader whose voters are committed: the replicas that must not exit yet. */
   readonly needs?: readonly string[] | undefined;
-  // Version 0.2.0 neither sends nor reads the following keys.
   /** How long it has had the quorum open. */
-  readonly ageMs?: number | undefined;
+  readonly ageMs: number;
   /** The longest lease that it may grant itself. `longestMs` includes those of other members. */
-  readonly grantsMs?: number | undefined;
+  readonly grantsMs: number;
   /** It is `leaving` but still finishes its work, so it can be the last voter. */
   readonly drains?: boolean | undefined;
   /** Its quorum has lost its majority. */
@@ -130,8 +129,8 @@ const STATUS = {
   own: isOptional(isView),
   view: isOptional(isView),
   needs: isOptional(isList(isText)),
-  ageMs: isOptional(isCount),
-  grantsMs: isOptional(isDuration),
+  ageMs: isCount,
+  grantsMs: isDuration,
   drains: isOptional(isFlag),
   lost: isOptional(isFlag),
   recovers: isOptional(isFlag),
