@@ -135,15 +135,6 @@ describe('a record that returns to an older state', () => {
     await until(56.5);
     expect([runs.at(-1), all.flatMap(({ cluster }) => cluster.health().reasons)]).toEqual([56, []]);
   });
-
-  test('calls that a replica of 0.4.0 has lost close the record', async () => {
-    const lock = await acquire(await open(), 17_000);
-    const record = JSON.parse(world.backend.records.get(RECORD)?.value ?? '');
-    record.table.sessions.push({ ...record.table.sessions[0], number: ++record.table.last, key: 'old', turn: 9 });
-    world.backend.records.set(RECORD, { version: 'old', value: JSON.stringify(record) });
-    await pass(6000);
-    expect(lock.signal.aborted).toBe(true);
-  });
 });
 
 describe('a job that falls behind', () => {

@@ -215,7 +215,7 @@ test('a visitor cannot forge a header that a listener sets', async () => {
     }
   }
   const client = connect({ gateways: `ws://127.0.0.1:${await listen(http)}/gossip`, WebSocket: Forging as never });
-  await client.ready().finally(() => client.close());
+  await client.whenReady().finally(() => client.close());
   const seen = authorize.mock.calls.map(([{ headers }]) => [headers.get('x-user'), headers.get('x-role')]);
   expect(seen).toEqual([['guest at 127.0.0.1', null]]);
 });

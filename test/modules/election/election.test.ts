@@ -38,7 +38,7 @@ async function take(harness: Harness, cluster: Cluster, options: Partial<Electio
     told.push('elected');
   });
   election.on('lost', (lease) => told.push(`lost ${lease === leases.at(-1)} ${lease.signal.aborted}`));
-  election.on('changed', ({ leader, before }) => told.push(`${before?.name} -> ${leader?.name}`));
+  election.on('change', ({ leader, previous }) => told.push(`${previous?.name} -> ${leader?.name}`));
   return { election, told, leases };
 }
 

@@ -11,7 +11,7 @@ const HEARTBEAT: MessageType<unknown> = { type: 65, schema: undefined };
 function take(harness: Harness, cluster: Cluster, options: GoElectionOptions = {}) {
   const election = followGoLeader(cluster, { clock: harness.clock, ...options });
   const told: (string | undefined)[] = [];
-  election.on('changed', ({ leader }) => told.push(leader?.member.address));
+  election.on('change', ({ leader }) => told.push(leader?.member.address));
   return Object.assign(election, { told });
 }
 

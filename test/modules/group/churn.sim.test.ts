@@ -50,7 +50,7 @@ function watch(cluster: Cluster, [criteria, fits]: (typeof CRITERIA)[number]) {
     must(!replayed.has(member.id), 'who enters was not in');
     replayed.set(member.id, member);
   });
-  group.on('changed', ({ member, previous }) => {
+  group.on('change', ({ member, previous }) => {
     must(replayed.get(member.id) === previous && member !== previous, 'who changes was in as before');
     replayed.set(member.id, member);
   });

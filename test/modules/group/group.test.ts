@@ -13,7 +13,7 @@ function record(group: Group): string[] {
   const told: string[] = [];
   const name = (metadata: Readonly<Record<string, unknown>>) => String(metadata.name ?? '?');
   group.on('entered', ({ member }) => told.push(`entered ${name(member.metadata)}`));
-  group.on('changed', ({ member, previous }) => {
+  group.on('change', ({ member, previous }) => {
     const what = member.metadata === previous.metadata ? member.state : JSON.stringify(member.metadata);
     told.push(`changed ${name(member.metadata)} ${what}`);
   });
@@ -43,8 +43,8 @@ describe('membership', () => {
     const [, ada] = await alone(named('Ada'));
     const group = createGroup(ada);
     let heard = 0;
-    const stop = group.on('changed', () => heard++);
-    group.on('changed', () => stop());
+    const stop = group.on('change', () => heard++);
+    group.on('change', () => stop());
     ada.setMetadata({ load: 1 });
     ada.setMetadata({ load: 2 });
     expect(heard).toBe(1);
@@ -60,12 +60,17 @@ describe('membership', () => {
     await expect(group.requestAny(question, 'x')).rejects.toEqual(code('ERR_CLOSED'));
   });
 
+  test('the deleted event changed is refused by name', async () => {
+    const [, ada] = await alone(named('Ada'));
+    expect(() => createGroup(ada).on('changed' as never, () => {})).toThrow(/event changed is unknown/);
+  });
+
   test('closing in a handler skips the remaining handlers', async () => {
     const [, ada] = await alone(named('Ada'));
     const group = createGroup(ada);
     let heard = 0;
-    group.on('changed', () => group.close());
-    group.on('changed', () => heard++);
+    group.on('change', () => group.close());
+    group.on('change', () => heard++);
     ada.setMetadata({ load: 1 });
     expect([heard, group.size]).toEqual([0, 0]);
   });
@@ -169,7 +174,7 @@ describe('messages and requests', () => {
     members[1]?.handle(question, ({ data }) => `${data}!`);
     members[2]?.handle(question, failing('no'));
     const answers = await harness.within(group.request(question, 'hm'), 5000);
-    const told = answers.map(({ member, answer, error }) => [member.metadata.name, answer ?? error.code]);
+    const told = answers.map(({ member, response, error }) => [member.metadata.name, response ?? error.code]);
     expect(told.sort()).toEqual([
       ['m1', 'hm!'],
       ['m2', 'ERR_HANDLER'],
@@ -309,7 +314,7 @@ describe('values', () => {
       ['Ada', 1],
       ['Ben', 2],
     ]);
-    group.on('changed', ({ member }) => log.push(`changed to ${group.get(member)?.sum}`));
+    group.on('change', ({ member }) => log.push(`changed to ${group.get(member)?.sum}`));
     ben.setMetadata({ n: 40 });
     await harness.until(() => group.get(ben.id)?.sum === 42, 5000);
     expect(group.set(ben.self, { sum: 7 })).toBe(true);

@@ -225,7 +225,16 @@ test('counts and ignores malformed and forged messages', async () => {
   const [stranger] = members.slice(3) as [Cluster];
   const token = leader.leadership?.token as number;
   const append = {
-    ...{ type: 'append', from: 'm3#1', to: 'm0#1', term: 1, sentAtMs: 0, previousIndex: 0, previousTerm: 0 },
+    ...{
+      type: 'append',
+      leaseMs: 2000,
+      from: 'm3#1',
+      to: 'm0#1',
+      term: 1,
+      sentAtMs: 0,
+      previousIndex: 0,
+      previousTerm: 0,
+    },
     ...{ entries: [], commit: 0, leads: true },
   };
   const junk = [
@@ -279,10 +288,20 @@ test('ignores invalid snapshots and messages from non-voting leaves', async () =
   const names = ['m0', 'm1', 'm2'];
   const append = { term, sentAtMs: 0, previousIndex: 9, previousTerm: term, entries: [], commit: 9, leads: true };
   const snapshot = { index: 9, term, configuration: { voters: [] }, state: 7 };
-  const bad = { type: 'append', ...append, snapshot };
+  const bad = { type: 'append', leaseMs: 2000, ...append, snapshot };
   const reply = { type: 'append-reply', term, sentAtMs: 0, match: 0, lastIndex: 0, eligible: true };
   const denial = { type: 'vote-reply', term, pre: true, granted: false };
-  const vote = { type: 'vote', term, lastIndex: 9, lastTerm: term, pre: false, forced: true, anew: false, names };
+  const vote = {
+    type: 'vote',
+    wallMs: 0,
+    term,
+    lastIndex: 9,
+    lastTerm: term,
+    pre: false,
+    forced: true,
+    anew: false,
+    names,
+  };
   const timeout = { type: 'timeout-now', term: token };
   // An unknown full member may be the leader, but a leaf may not.
   for (const [from, words] of [
@@ -307,7 +326,16 @@ test('a watcher with a higher term does not busy-loop', async () => {
   for (const member of members) quorums.push(await quorumOf(harness, member));
   const [stranger, watcher] = [members[0], members[3]] as [Cluster, Cluster];
   await harness.until(() => quorums[3]?.leadership !== undefined, 3000);
-  const vote = { type: 'vote', from: 'm0#9', to: 'm3#', term: 2 ** 52, lastIndex: 9, lastTerm: 9, pre: false };
+  const vote = {
+    type: 'vote',
+    wallMs: 0,
+    from: 'm0#9',
+    to: 'm3#',
+    term: 2 ** 52,
+    lastIndex: 9,
+    lastTerm: 9,
+    pre: false,
+  };
   const m = { ...vote, forced: true, anew: false, names: ['m0', 'm1', 'm2'] };
   await stranger.send(watcher.id, SAY, { q: 'words', m });
   await harness.until(() => quorums[3]?.leadership === undefined, 3000);

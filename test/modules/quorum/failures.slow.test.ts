@@ -56,8 +56,7 @@ test('a throwing query fails immediately for its caller', async () => {
   expect(errors().flat()).toEqual(['error: isogossip: quorum "words": machine.query failed']);
 });
 
-test('older members treat a failure as a final refusal', () => {
-  // What they look at.
+test('a failure and a refusal have different codes', () => {
   expect(refusal({ refused: 'unwelcome' })?.code).toBe('ERR_REFUSED');
   expect(refusal({ refused: 'unwelcome', failed: true })?.code).toBe('ERR_HANDLER');
 });

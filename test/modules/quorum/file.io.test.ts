@@ -16,7 +16,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { fileStorage } from '../../../src/modules/quorum/file.node.js';
+import { voterFile } from '../../../src/modules/quorum/file.node.js';
 import { createQuorum } from '../../../src/modules/quorum/index.js';
 import { alone, code } from '../../support/cluster-harness.js';
 
@@ -36,10 +36,10 @@ async function file(...names: string[]): Promise<string> {
 
 test('a missing file is empty, and saving creates its folders', async () => {
   const path = await file('a', 'b');
-  expect(await fileStorage({ path }).load()).toBeUndefined();
+  expect(await voterFile({ path }).load()).toBeUndefined();
   const state = stateOf({ bytes: new Uint8Array([1, 2]), at: new Date(5) });
-  await fileStorage({ path }).save(state);
-  expect(await fileStorage({ path }).load()).toEqual(state);
+  await voterFile({ path }).save(state);
+  expect(await voterFile({ path }).load()).toEqual(state);
   expect(await readdir(dirname(path))).toEqual(['voter']);
 });
 
@@ -53,7 +53,7 @@ test('a restarted voter continues with its saved state', async () => {
       total = saved as number;
     };
     const machine = { apply: (more: number) => (total += more), snapshot: () => total, restore };
-    const storage = fileStorage({ path });
+    const storage = voterFile({ path });
     const quorum = await createQuorum(cluster, { name: 'sum', voters: ['m0'], leaseMs: 500, machine, storage });
     totals.push(await quorum.propose(by));
     await quorum.close();
@@ -63,7 +63,7 @@ test('a restarted voter continues with its saved state', async () => {
 
 test('an empty, cut, changed or unreadable file is an error', async () => {
   const path = await file();
-  const storage = fileStorage({ path });
+  const storage = voterFile({ path });
   await storage.save(stateOf('abc'));
   const whole = await readFile(path);
   const changed = Buffer.from(whole.toString('latin1').replace('abc', 'abd'), 'latin1');
@@ -78,7 +78,7 @@ test('an empty, cut, changed or unreadable file is an error', async () => {
 
 test('a failed save keeps the previous state', async () => {
   const path = await file();
-  const storage = fileStorage({ path });
+  const storage = voterFile({ path });
   await storage.save(stateOf(1));
   await mkdir(`${path}.new`);
   await expect(storage.save(stateOf('too large for this file'.repeat(20_000)))).rejects.toEqual(
@@ -90,33 +90,33 @@ test('a failed save keeps the previous state', async () => {
 test('reads state that an application saved as JSON', async () => {
   const path = await file();
   await writeFile(path, JSON.stringify(stateOf(1)));
-  expect(await fileStorage({ path }).load()).toEqual(stateOf(1));
+  expect(await voterFile({ path }).load()).toEqual(stateOf(1));
 });
 
 test.skipIf(process.platform === 'win32')('saves behind a symbolic link', async () => {
   const [link, path] = [await file(), await file()];
   await symlink(path, link);
-  await fileStorage({ path: link }).save(stateOf(1));
+  await voterFile({ path: link }).save(stateOf(1));
   expect((await lstat(link)).isSymbolicLink()).toBe(true);
-  expect(await fileStorage({ path }).load()).toEqual(stateOf(1));
+  expect(await voterFile({ path }).load()).toEqual(stateOf(1));
 });
 
 test('the file keeps its size and the latest state', async () => {
   const path = await file();
-  const storage = fileStorage({ path });
+  const storage = voterFile({ path });
   const large = (i: number) => stateOf(String(i).repeat(50_000));
   const sizes = new Set();
   for (let i = 0; i < 10; i++) {
     await Promise.all([storage.save(large(0)), storage.save(large(i))]);
     sizes.add((await stat(path)).size);
-    expect(await fileStorage({ path }).load()).toEqual(large(i));
+    expect(await voterFile({ path }).load()).toEqual(large(i));
   }
   expect(sizes.size).toBe(1);
 });
 
 test('a save fails if its flush fails, and the next one works', async () => {
   const path = await file();
-  const storage = fileStorage({ path });
+  const storage = voterFile({ path });
   await storage.save(stateOf(1));
   const handle = await open(path);
   await handle.close();
@@ -124,7 +124,7 @@ test('a save fails if its flush fails, and the next one works', async () => {
   onTestFinished(() => flush.mockRestore());
   await expect(storage.save(stateOf('a long state'.repeat(9)))).rejects.toEqual(code('ERR_STORAGE', /EIO/));
   await storage.save(stateOf(3));
-  expect(await fileStorage({ path }).load()).toEqual(stateOf(3));
+  expect(await voterFile({ path }).load()).toEqual(stateOf(3));
 });
 
 test('saves under Yarn PnP, whose handles cannot flush', async () => {
@@ -138,32 +138,29 @@ test('saves under Yarn PnP, whose handles cannot flush', async () => {
     delete process.versions.pnp;
     vi.restoreAllMocks();
   });
-  const storage = fileStorage({ path });
+  const storage = voterFile({ path });
   for (const value of [1, 2]) await storage.save(stateOf(value));
-  expect(await fileStorage({ path }).load()).toEqual(stateOf(2));
+  expect(await voterFile({ path }).load()).toEqual(stateOf(2));
 });
 
 test.skipIf(process.platform === 'win32').each([1, 2])(
   'a file replaced after %i saves is written again',
   async (saves) => {
-    for (const replace of [
-      (path: string) => rm(path),
-      (path: string) => fileStorage({ path }).save(stateOf('other')),
-    ]) {
+    for (const replace of [(path: string) => rm(path), (path: string) => voterFile({ path }).save(stateOf('other'))]) {
       const path = await file();
-      const storage = fileStorage({ path });
+      const storage = voterFile({ path });
       // The second save leaves the file open.
       for (let i = 0; i < saves; i++) await storage.save(stateOf(i));
       await replace(path);
       await storage.save(stateOf('last'));
-      expect(await fileStorage({ path }).load()).toEqual(stateOf('last'));
+      expect(await voterFile({ path }).load()).toEqual(stateOf('last'));
     }
   },
 );
 
 test.runIf(process.platform === 'linux')('an idle file is closed, and opened again', async () => {
   const path = await file();
-  const storage = fileStorage({ path });
+  const storage = voterFile({ path });
   const openFiles = async () =>
     Promise.all((await readdir('/proc/self/fd')).map((fd) => readlink(`/proc/self/fd/${fd}`).catch(() => '')));
   for (const value of [1, 2]) await storage.save(stateOf(value));

@@ -33,9 +33,10 @@ function restarted(): Replica {
   return new Replica({ ...options, saved }, 0);
 }
 
+const DEFAULTS = { from: 'b#1', to: 'a#1', leaseMs: 1000, wallMs: 0 };
 const hear = (replica: Replica, message: object, atMs: number) =>
   replica
-    .handle({ type: 'message', message: { from: 'b#1', to: 'a#1', ...message } as QuorumMessage }, atMs)
+    .handle({ type: 'message', message: { ...DEFAULTS, ...message } as QuorumMessage }, atMs)
     .flatMap((effect) => (effect.type === 'send' ? [effect.message] : []));
 
 test('a restarted voter waits out its possible promise', () => {
@@ -180,7 +181,7 @@ test('a reply from an earlier term renews no lease', () => {
   hear(replica, reply, 1254);
   expect(replica.leads(2252)).toBe(true);
   replica.handle({ type: 'tick' }, 1600);
-  // Its clock restarted and had also shown 1500 before. Older voters echo the time of any message.
+  // Its clock restarted and had also shown 1500 before.
   hear(replica, { ...reply, sentAtMs: 1500, match: -1 }, 1700);
   expect(replica.counters.repliesNobodyAskedFor).toBe(1);
   expect([replica.leads(2252), replica.leads(2253)]).toEqual([true, false]);

@@ -15,40 +15,28 @@ interface Place {
   readonly name: string;
   /** What its wall shows at a time. */
   readonly wallMs: (nowMs: number) => number;
-  /** It runs the version that makes terms of milliseconds, and knows nothing of others' clocks. */
-  readonly released?: boolean;
 }
 
 /** Starts all voters at a time. @returns when one of them leads, and with which token. */
 function begin(random: Random, places: readonly Place[], fromMs: number): { atMs: number; token: number } {
   const names = places.map(({ name }) => name);
   let nowMs = fromMs;
-  const replicas = places.map(({ name, wallMs, released }) => {
+  const replicas = places.map(({ name, wallMs }) => {
     const options = { name, names, machine: NOTHING, leaseMs: LEASE_MS, boot: `${fromMs}`, durable: false };
-    const wall = () => wallMs(nowMs) / (released ? 1000 : 1);
-    return new Replica({ ...options, random: () => random.unit(), wallMs: wall }, nowMs);
+    return new Replica({ ...options, random: () => random.unit(), wallMs: () => wallMs(nowMs) }, nowMs);
   });
   const shuffled = () => random.sample([...replicas.keys()], replicas.length);
-  const releasedUntilMs = places.some(({ released }) => released) ? fromMs + 20 * LEASE_MS : fromMs;
   let words: QuorumMessage[] = [];
   for (; nowMs < fromMs + 60 * LEASE_MS; nowMs += 5) {
     const arriving = words;
     words = [];
     const handle = (i: number, input: Parameters<Replica['handle']>[0]) => {
       for (const effect of (replicas[i] as Replica).handle(input, nowMs)) {
-        if (effect.type !== 'send') continue;
-        const { wallMs: _, ...plain } = effect.message as QuorumMessage & { wallMs?: number };
-        words.push(places[i]?.released ? (plain as QuorumMessage) : effect.message);
+        if (effect.type === 'send') words.push(effect.message);
       }
     };
-    for (const message of arriving) {
-      const to = names.indexOf(nameOf(message.to));
-      const { wallMs: _, ...plain } = message as QuorumMessage & { wallMs?: number };
-      handle(to, { type: 'message', message: places[to]?.released ? (plain as QuorumMessage) : message });
-    }
-    // Older voters become candidates first. Otherwise the higher term would win anyway.
-    const waits = (i: number) => !places[i]?.released && nowMs < releasedUntilMs;
-    for (const i of shuffled()) if (!waits(i)) handle(i, { type: 'tick' });
+    for (const message of arriving) handle(names.indexOf(nameOf(message.to)), { type: 'message', message });
+    for (const i of shuffled()) handle(i, { type: 'tick' });
     const leader = replicas.find((replica) => replica.leads(nowMs));
     if (leader) return { atMs: nowMs, token: leader.term };
   }
@@ -93,15 +81,6 @@ test('one arbitrary clock cannot decrease tokens', () => {
     places[0] = { name: 'a', wallMs: () => random.unit() * 4e12 };
     // The others differ by less than the voters have run.
     play(seed, places, 1000);
-  }
-});
-
-test('an older voter continues from the others’ terms', () => {
-  for (let seed = 1; seed <= 20; seed++) {
-    const places = NAMES.slice(0, 3).map((name, i): Place => {
-      return { name, released: i < 1 + (seed % 2), wallMs: (nowMs) => YEAR_2026 + nowMs };
-    });
-    play(seed, places);
   }
 });
 

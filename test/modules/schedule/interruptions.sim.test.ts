@@ -1,6 +1,5 @@
 /** Runs that are interrupted or only seem to be, and jobs at the limits of their period and their member. */
 import { expect, test, vi } from 'vitest';
-import { GossipError } from '../../../src/base/errors.js';
 import type { Cluster } from '../../../src/index.js';
 import type { Locks } from '../../../src/modules/lock/index.js';
 import { once, type ScheduledRun, type ScheduleOptions } from '../../../src/modules/schedule/index.js';
@@ -56,16 +55,6 @@ test('a start is recorded before its claim has returned', async () => {
   start(3, AT_TEN, () => {});
   await until(11);
   expect(recorded).toBe(1);
-});
-
-test('a run ends although the leader refuses its record', async () => {
-  const { locks, start, runners, events, until, pause } = await jobs(4);
-  start(3, '*/10 * * * * *', () => pause(2000));
-  await until(11);
-  // As a leader of 0.2.0 does.
-  vi.spyOn(locks[3], 'recordRun').mockRejectedValueOnce(new GossipError('ERR_REFUSED', 'unknown command'));
-  await until(29);
-  expect([runners, events]).toEqual([[3, 3], []]);
 });
 
 test.each([0, 2000, 5100])('a run is reported when its replicas leave %i ms apart', async (apartMs) => {

@@ -46,7 +46,7 @@ test.each([
   ['0 0 12 ? * MON', false],
   ['0 * /2 * * *', true],
   ['0 12 ? * * *', true],
-])('accepts "%s" as 0.2.0 did (warning: %s)', (expression, warns) => {
+])('accepts "%s" (warning: %s)', (expression, warns) => {
   expect(new Timetable(expression, 'UTC', 0).warning !== undefined).toBe(warns);
 });
 

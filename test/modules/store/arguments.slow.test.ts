@@ -103,22 +103,22 @@ describe.each([
 
   test('saved data is still read whole', async () => {
     const saved: StoredChange[] = [];
-    const persistence: StorePersistence = {
+    const storage: StorePersistence = {
       open: async () => saved,
       save: async (change) => void saved.push(change),
       close: async () => {},
     };
     const [h, member] = await alone();
-    const first = await storeOn(h, member, { persistence });
+    const first = await storeOn(h, member, { storage });
     for (const [key, value] of entries) first.set(key, value);
     await first.close();
-    expect((await storeOn(h, member, { persistence, limits })).entries()).toEqual(entries);
+    expect((await storeOn(h, member, { storage, limits })).entries()).toEqual(entries);
   });
 });
 
-test('refuses a persistence that cannot save', async () => {
-  const persistence = { open: async () => [] } as never;
-  await expect(stores(1, { persistence })).rejects.toEqual(code('ERR_OPTION', /persistence\.save/));
+test('refuses a storage that cannot save', async () => {
+  const storage = { open: async () => [] } as never;
+  await expect(stores(1, { storage })).rejects.toEqual(code('ERR_OPTION', /storage\.save/));
 });
 
 test('sends writes without delay when a page unloads', async () => {

@@ -81,7 +81,7 @@ export class DurableWorld {
     if (this.errors.length > 0) throw this.errors[0];
   }
 
-  /** @param durable - false for a leaf, or a member of an older release. */
+  /** @param durable - false for a leaf, or a member without the option. */
   start(durable = true): Process {
     const started = new Process(this, (++this.#started).toString(16).padStart(16, '0'), durable);
     this.processes.push(started);

@@ -1,9 +1,9 @@
 /** For `file-lock.io.test.ts`, a thread or a process of its own: it opens a store's file, says how that went, and keeps it until it is ended. */
 import process from 'node:process';
 import { parentPort, workerData } from 'node:worker_threads';
-import { fileStorage } from '../../../src/modules/store/file.node.js';
+import { storeFile } from '../../../src/modules/store/file.node.js';
 
-const storage = fileStorage({ path: workerData ?? process.argv[2] });
+const storage = storeFile({ path: workerData ?? process.argv[2] });
 const outcome = await storage
   .open(() => ({ put: new Map(), drop: [], floor: 0 }))
   .then(

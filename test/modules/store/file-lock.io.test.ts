@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import process from 'node:process';
 import { Worker } from 'node:worker_threads';
 import { beforeEach, describe, expect, test } from 'vitest';
-import { fileStorage } from '../../../src/modules/store/file.node.js';
+import { storeFile } from '../../../src/modules/store/file.node.js';
 import { built } from '../../support/io/built.js';
 import { cleanups } from '../../support/io/peers.js';
 
@@ -24,7 +24,7 @@ beforeEach(async () => {
 
 /** Opens the file and closes it. @returns what the lock said meanwhile. @throws GossipError: somebody has it. */
 async function open(): Promise<string> {
-  const storage = fileStorage({ path });
+  const storage = storeFile({ path });
   await storage.open(() => ({ put: new Map(), drop: [], floor: 0 }));
   const lock = await readFile(`${path}.lock`, 'utf8');
   await storage.close();
@@ -60,7 +60,6 @@ test('a process that has the file keeps it until it is killed', async () => {
   const [outcome] = await once(child.stdout, 'data');
   expect(String(outcome)).toBe('open\n');
   await refused(`process ${child.pid} seems to have the store open; if it does not, remove ${path}.lock`);
-  // What a released version reads.
   expect(Number.parseInt(await readFile(`${path}.lock`, 'utf8'), 10)).toBe(child.pid);
   await kill(child);
   await open();

@@ -3,14 +3,14 @@
  * each number when it is safe.
  */
 import { createCluster } from '../../../src/index.js';
-import { fileStorage } from '../../../src/modules/store/file.node.js';
+import { storeFile } from '../../../src/modules/store/file.node.js';
 import { createStore } from '../../../src/modules/store/store.js';
 import { createMemoryNetwork } from '../../../src/transport/memory.js';
 
 const [path = '', from = '0'] = process.argv.slice(2);
 const cluster = await createCluster({ transport: createMemoryNetwork().transport() });
-const limits = { writesPerSecond: 1_000_000 };
-const store = await createStore(cluster, { persistence: fileStorage({ path }), limits });
+const limits = { writesPerS: 1_000_000 };
+const store = await createStore(cluster, { storage: storeFile({ path }), limits });
 for (let n = Number(from); ; n++) {
   store.set('latest', n);
   store.set(`filling/${n % 50}`, 'x'.repeat(20_000));

@@ -3,7 +3,7 @@ import { lstat, mkdir, mkdtemp, readdir, rm, stat, symlink } from 'node:fs/promi
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, test, vi } from 'vitest';
-import { fileStorage } from '../../../src/modules/store/file.node.js';
+import { storeFile } from '../../../src/modules/store/file.node.js';
 import { cleanups } from '../../support/io/peers.js';
 import { needsPosix } from '../../support/posix.js';
 import { openStoreIn } from './killed-store.js';
@@ -44,7 +44,7 @@ beforeEach(async () => {
 /** Saves 1.5 MB of changes, and returns the floors found after a restart and the warnings. */
 async function saveAndReopen(refusals: number): Promise<{ floors: number[]; warnings: string[] }> {
   const warnings: string[] = [];
-  const storage = fileStorage({ path });
+  const storage = storeFile({ path });
   let floor = 0;
   const whole = () => ({ put: new Map(), drop: [], floor });
   await storage.open(whole, { warn: (text) => warnings.push(text), found() {} });

@@ -18,7 +18,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import process from 'node:process';
 import { beforeEach, describe, expect, test, vi } from 'vitest';
-import { fileStorage } from '../../../src/modules/store/file.node.js';
+import { storeFile } from '../../../src/modules/store/file.node.js';
 import type { StoredCell, StoredChange } from '../../../src/modules/store/persistence.js';
 import { tries } from '../../support/effort.js';
 import { built } from '../../support/io/built.js';
@@ -97,7 +97,7 @@ test('is compacted when mostly obsolete', async () => {
 });
 
 test('keeps the changes before a truncation and continues', async () => {
-  const storage = fileStorage({ path });
+  const storage = storeFile({ path });
   expect([...(await storage.open(() => NOTHING))]).toEqual([]);
   for (let n = 1; n <= 3; n++) await storage.save(change(n));
   await storage.close();
@@ -105,14 +105,14 @@ test('keeps the changes before a truncation and continues', async () => {
   const lengths: number[] = [];
   for (let bytes = whole.length; bytes >= 18; bytes--) {
     await writeFile(path, whole.subarray(0, bytes));
-    const one = fileStorage({ path });
+    const one = storeFile({ path });
     const changes = [...(await one.open(() => NOTHING))].slice(1);
     expect(changes).toEqual([1, 2, 3].slice(0, changes.length).map(change));
     lengths.push(changes.length);
     if (bytes % 16 === 0) {
       await one.save(change(9));
       await one.close();
-      const two = fileStorage({ path });
+      const two = storeFile({ path });
       expect([...(await two.open(() => NOTHING))].at(-1)).toEqual(change(9));
       await two.close();
     } else await one.close();
@@ -121,7 +121,7 @@ test('keeps the changes before a truncation and continues', async () => {
 });
 
 test('keeps the changes before corrupt bytes', async () => {
-  const storage = fileStorage({ path });
+  const storage = storeFile({ path });
   await storage.open(() => NOTHING);
   await storage.save(change(1));
   const { size } = await stat(path);
@@ -130,14 +130,14 @@ test('keeps the changes before corrupt bytes', async () => {
   const spoilt = await readFile(path);
   spoilt[size + 20] = (spoilt[size + 20] as number) ^ 1;
   await writeFile(path, spoilt);
-  const again = fileStorage({ path });
+  const again = storeFile({ path });
   expect([...(await again.open(() => NOTHING))].slice(1)).toEqual([change(1)]);
   await again.close();
   expect((await stat(path)).size).toBe(size);
 });
 
 test('keeps the changes before a torn write', async () => {
-  const storage = fileStorage({ path });
+  const storage = storeFile({ path });
   await storage.open(() => NOTHING);
   await storage.save(change(1));
   const { size } = await stat(path);
@@ -153,7 +153,7 @@ test('keeps the changes before a torn write', async () => {
     [20, 60],
   ] as const) {
     await writeFile(path, Buffer.from(whole).fill(0, size + from, size + to));
-    const again = fileStorage({ path });
+    const again = storeFile({ path });
     expect([...(await again.open(() => NOTHING))].slice(1)).toEqual([change(1)]);
     await again.close();
     expect((await stat(path)).size).toBe(size);
@@ -161,13 +161,13 @@ test('keeps the changes before a torn write', async () => {
 });
 
 test('opens quickly when a long change lost its start', async () => {
-  const storage = fileStorage({ path });
+  const storage = storeFile({ path });
   await storage.open(() => NOTHING);
   await storage.save(change(1));
   await storage.close();
   const { size } = await stat(path);
   await appendFile(path, randomBytes(8 * 1024 * 1024));
-  const again = fileStorage({ path });
+  const again = storeFile({ path });
   const { user } = process.cpuUsage();
   expect([...(await again.open(() => NOTHING))].slice(1)).toEqual([change(1)]);
   expect(process.cpuUsage().user - user).toBeLessThan(5_000_000);
@@ -176,7 +176,7 @@ test('opens quickly when a long change lost its start', async () => {
 });
 
 test('flushes a killed process’s changes before using them', async () => {
-  const storage = fileStorage({ path });
+  const storage = storeFile({ path });
   await storage.open(() => NOTHING);
   await storage.close();
   const syncs = vi.spyOn(await files(), 'datasync');
@@ -187,13 +187,13 @@ test('flushes a killed process’s changes before using them', async () => {
 });
 
 test('ignores unwritten space at the end', async () => {
-  const storage = fileStorage({ path });
+  const storage = storeFile({ path });
   await storage.open(() => NOTHING);
   await storage.save(change(1));
   await storage.close();
   const { size } = await stat(path);
   await appendFile(path, Buffer.alloc(5000));
-  const again = fileStorage({ path });
+  const again = storeFile({ path });
   expect([...(await again.open(() => NOTHING))].slice(1)).toEqual([change(1)]);
   await again.close();
   expect((await stat(path)).size).toBe(size);
@@ -216,7 +216,7 @@ describe('a disk that fails', () => {
   });
 
   test.for(['write', 'datasync'] as const)('a failed %s does not corrupt later changes', async (what) => {
-    const storage = fileStorage({ path });
+    const storage = storeFile({ path });
     await storage.open(() => NOTHING);
     await storage.save(change(1));
     const handles = await files();
@@ -231,14 +231,14 @@ describe('a disk that fails', () => {
     fails.mockRestore();
     await storage.save(change(3));
     await storage.close();
-    const again = fileStorage({ path });
+    const again = storeFile({ path });
     expect([...(await again.open(() => NOTHING))].slice(1)).toEqual([change(1), change(3)]);
     await again.close();
   });
 
   test('after compaction loses no later changes', async () => {
     needsPosix('fsync of a directory');
-    const storage = fileStorage({ path });
+    const storage = storeFile({ path });
     await storage.open(() => NOTHING);
     await storage.save(BIG);
     const fails = vi.spyOn(await files(), 'sync').mockRejectedValueOnce(new Error('no folder today'));
@@ -247,7 +247,7 @@ describe('a disk that fails', () => {
     expect(fails).toHaveBeenCalledTimes(2);
     fails.mockRestore();
     await storage.close();
-    const again = fileStorage({ path });
+    const again = storeFile({ path });
     expect([...(await again.open(() => NOTHING))]).toEqual([NOTHING, change(3)]);
     await again.close();
   });
@@ -256,7 +256,7 @@ describe('a disk that fails', () => {
 describe('compaction', () => {
   test('keeps the file’s permissions', async () => {
     needsPosix('file modes');
-    const storage = fileStorage({ path });
+    const storage = storeFile({ path });
     await storage.open(() => NOTHING);
     await chmod(path, 0o600);
     const { ino } = await stat(path);
@@ -267,7 +267,7 @@ describe('compaction', () => {
   });
 
   test('leaves no temporary file after a failure or kill', async () => {
-    const storage = fileStorage({ path });
+    const storage = storeFile({ path });
     await storage.open(() => NOTHING);
     await storage.save(BIG);
     const fails = vi.spyOn(await files(), 'write').mockRejectedValue(new Error('the disk is full'));
@@ -276,7 +276,7 @@ describe('compaction', () => {
     expect(await readdir(join(folder, 'deep'))).toEqual(['kept.store', 'kept.store.lock']);
     await storage.close();
     await writeFile(`${path}.new`, 'half of it');
-    const again = fileStorage({ path });
+    const again = storeFile({ path });
     expect([...(await again.open(() => NOTHING))]).toEqual([NOTHING, BIG]);
     await again.close();
     expect(await readdir(join(folder, 'deep'))).toEqual(['kept.store']);
@@ -284,7 +284,7 @@ describe('compaction', () => {
 });
 
 test('releases the lock even if closing fails', async () => {
-  const storage = fileStorage({ path });
+  const storage = storeFile({ path });
   const syncs = vi.spyOn(await files(), 'datasync');
   await storage.open(() => NOTHING);
   const [handle] = syncs.mock.contexts as [FileHandle];
@@ -303,7 +303,7 @@ describe('opening fails with a specific error', () => {
     expect.objectContaining({ code: 'ERR_STORAGE', message: expect.stringMatching(message) });
 
   test('while another process has the file open', async () => {
-    const storage = fileStorage({ path });
+    const storage = storeFile({ path });
     await storage.open(() => NOTHING);
     await storage.close();
     await writeFile(`${path}.lock`, `${process.ppid}\n`);
@@ -318,13 +318,13 @@ describe('opening fails with a specific error', () => {
   test('while another store in this process has it', async () => {
     const first = await openStore();
     first.set('k', 1);
-    const second = fileStorage({ path: `${folder}/deep/../deep/kept.store` });
+    const second = storeFile({ path: `${folder}/deep/../deep/kept.store` });
     await expect(second.open(() => NOTHING)).rejects.toEqual(refused(/this process has the store open already/));
     await second.close();
     expect(await readdir(join(folder, 'deep'))).toEqual(['kept.store', 'kept.store.lock']);
     await first.close();
     await second.close();
-    const three = [1, 2, 3].map(() => fileStorage({ path }));
+    const three = [1, 2, 3].map(() => storeFile({ path }));
     const opening = await Promise.allSettled(three.map((one) => one.open(() => NOTHING)));
     expect(opening.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected', 'rejected']);
     for (const one of three) await one.close();
@@ -335,13 +335,13 @@ describe('opening fails with a specific error', () => {
   });
 
   test('while another store uses the same storage object', async () => {
-    const storage = fileStorage({ path });
+    const storage = storeFile({ path });
     await storage.open(() => NOTHING);
     await expect(storage.open(() => BIG)).rejects.toEqual(refused(/this process has the store open already/));
     expect(await readdir(join(folder, 'deep'))).toEqual(['kept.store', 'kept.store.lock']);
     await storage.save(change(1));
     await storage.close();
-    const again = fileStorage({ path });
+    const again = storeFile({ path });
     expect([...(await again.open(() => NOTHING))]).toEqual([NOTHING, change(1)]);
     await again.close();
     await rm(path);
@@ -369,7 +369,7 @@ describe('opening fails with a specific error', () => {
   });
 
   test('when a middle change is corrupt, losing nothing', async () => {
-    const storage = fileStorage({ path });
+    const storage = storeFile({ path });
     await storage.open(() => NOTHING);
     const { size: first } = await stat(path);
     await storage.save(change(1));
@@ -381,14 +381,14 @@ describe('opening fails with a specific error', () => {
       const spoilt = Buffer.from(whole);
       spoilt[at] = (spoilt[at] as number) ^ 0x80;
       await writeFile(path, spoilt);
-      const opening = fileStorage({ path }).open(() => NOTHING);
+      const opening = storeFile({ path }).open(() => NOTHING);
       await expect(opening).rejects.toEqual(refused(new RegExp(`damaged at byte ${at < first ? 18 : first},`)));
       expect((await readFile(path)).equals(spoilt)).toBe(true);
     }
   });
 
   test('when the file is not a store file', async () => {
-    const storage = fileStorage({ path });
+    const storage = storeFile({ path });
     await storage.open(() => NOTHING);
     await storage.close();
     await truncate(path, 0);

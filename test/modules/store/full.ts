@@ -17,12 +17,10 @@ interface FullOptions extends HistoryOptions {
 
 /** @throws Error: a rule was broken. */
 export function runFull({ losesUnlisted, ...options }: FullOptions): History {
-  // Earlier releases refuse writes when they are full.
-  const small = options.released !== undefined;
   const forgetMs = options.seed % 2 === 0 ? 5000 : Number.POSITIVE_INFINITY;
   const tombstoneMs = options.seed % 3 === 0 ? 30_000 : 86_400_000;
   const limits = { cellsMax: 48 };
-  const world = new World({ replicas: 4, disks: true, full: true, small, forgetMs, tombstoneMs, limits, ...options });
+  const world = new World({ replicas: 4, disks: true, full: true, forgetMs, tombstoneMs, limits, ...options });
   const { random, network, places } = world;
   const pick = <T>(list: readonly T[]) => list[random.below(list.length)] as T;
   const during = (happen: () => void) => world.at(2000 + random.unit() * BUSY_MS, happen);
@@ -87,14 +85,12 @@ export function runFull({ losesUnlisted, ...options }: FullOptions): History {
   world.run(BUSY_MS + 23_000);
   network.heal();
   network.change({ loss: 0 });
-  if (small) Object.assign(world.options.limits, { cellsMax: 1000 });
   world.run(20_000);
 
   const isKept = (key: Key) => places.every((place) => has(place, key));
-  world.run(60_000, () => [...live.keys()].every(isKept) && (small || world.agreed()));
+  world.run(60_000, () => [...live.keys()].every(isKept) && world.agreed());
   const lost = [...live.keys()].find((key) => !isKept(key));
   if (lost) throw new Error(`a live key is lost: ${JSON.stringify(lost)}`);
-  if (small) return world.figures();
   world.judge();
   const back = deleted.find((key) => places.some((place) => has(place, key)));
   // A replica that is no longer listed is not asked to confirm.

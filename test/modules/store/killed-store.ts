@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect } from 'vitest';
 import { createCluster } from '../../../src/index.js';
-import { fileStorage } from '../../../src/modules/store/file.node.js';
+import { storeFile } from '../../../src/modules/store/file.node.js';
 import { createStore, type Store } from '../../../src/modules/store/store.js';
 import { createMemoryNetwork } from '../../../src/transport/memory.js';
 import { cleanups } from '../../support/io/peers.js';
@@ -12,7 +12,7 @@ import { cleanups } from '../../support/io/peers.js';
 export async function openStoreIn(path: string, error: (line: string) => void = () => {}): Promise<Store> {
   const logger = { debug() {}, info() {}, warn() {}, error };
   const cluster = await createCluster({ transport: createMemoryNetwork().transport(), logger });
-  const store = await createStore(cluster, { persistence: fileStorage({ path }) });
+  const store = await createStore(cluster, { storage: storeFile({ path }) });
   cleanups.push(async () => {
     await store.close();
     await cluster.close();

@@ -12,7 +12,7 @@ closeStores();
 
 const MIB = 1024 * 1024;
 const BYTES_MAX = 4 * MIB;
-const limits = { bytesMax: BYTES_MAX, writesPerSecond: 1e9 };
+const limits = { bytesMax: BYTES_MAX, writesPerS: 1e9 };
 /** Keeps writes out of the cluster's cache of broadcasts, which has a limit of its own. */
 const members = () => true;
 
@@ -121,7 +121,7 @@ test('deletions that a broken disk cannot take stay bounded', async () => {
   const times = { tombstoneMs: 2000, clockDriftMaxMs: 1000, syncIntervalMs: 1000 };
   const { h, a } = await stores(1, {
     limits: { ...limits, bytesMax: 2 * MIB },
-    persistence: brokenDisk,
+    storage: brokenDisk,
     members,
     ...times,
   });

@@ -97,14 +97,14 @@ test('a successor at its address replaces a crashed member', async () => {
 test('a successor with its disk replaces a crashed member', async () => {
   const { h, stores } = await group(1);
   const kept: StoredChange[] = [];
-  const persistence = {
+  const storage = {
     open: async () => [...kept],
     save: async (change: StoredChange) => void kept.push(change),
     close: async () => {},
   };
   for (let times = 0; times < 4; times++) {
     const next = await h.member({ join: ['m0'] });
-    await storeOn(h, next, { persistence });
+    await storeOn(h, next, { storage });
     await h.clock.advance(15_000);
     expect(await outcome(h, stores[0])).toBe('written');
     await crash(h, [next]);
@@ -158,17 +158,17 @@ test.each([
 ])('a replica that restarts alone with seeds $join cannot meet acks: 1', async ({ join, majority }) => {
   const h = new Harness();
   const kept: StoredChange[] = [];
-  const persistence = {
+  const storage = {
     open: async () => [...kept],
     save: async (change: StoredChange) => void kept.push(change),
     close: async () => {},
   };
   const members = await h.members(3);
-  for (const [i, member] of members.entries()) await storeOn(h, member, i === 1 ? { persistence } : {});
+  for (const [i, member] of members.entries()) await storeOn(h, member, i === 1 ? { storage } : {});
   await h.clock.advance(15_000);
   await crash(h, members);
   const restart = (address: string) => h.member({ transport: h.network.transport({ address }), join });
-  const store = await storeOn(h, await restart('m1'), { persistence });
+  const store = await storeOn(h, await restart('m1'), { storage });
   await h.clock.advance(20_000);
   // The documented limit: with itself as a seed, it is the first member of a new cluster.
   expect(await outcome(h, store)).toMatch(majority);

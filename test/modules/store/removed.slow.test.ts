@@ -27,8 +27,6 @@ class Group {
   readonly deleted: string[] = [];
   /** The outcomes of writes with acks. */
   readonly settled: string[] = [];
-  /** Strips the message fields that 0.1.0 (6565b9f) does not know. */
-  released = new Set<number>();
 
   constructor(...options: { tombstoneMs?: number; cellsMax?: number }[]) {
     for (const one of options) this.add(one);
@@ -60,12 +58,6 @@ class Group {
     });
   }
 
-  #pass(from: number, message: object): object {
-    if (!this.released.has(from)) return message;
-    const { s, e, b, t, ...known } = message as Record<string, unknown>;
-    return known;
-  }
-
   handle(place: number, input: Parameters<Replica['handle']>[0]): Effect[] {
     const effects = (this.all[place] as Replica).handle(input, this.nowMs, this.unixMs(place));
     for (const effect of effects) {
@@ -73,7 +65,7 @@ class Group {
       if (effect.type === 'changed' && effect.change.value === undefined) this.deleted.push(effect.change.field);
       if (effect.type === 'settled') this.settled.push(effect.error?.code ?? 'confirmed');
       if (effect.type === 'tell') {
-        const message = this.#pass(place, effect.message);
+        const message = effect.message;
         this.all.forEach((_, other) => {
           if (other !== place && this.sides[other] === this.sides[place]) {
             this.handle(other, { type: 'told', from: `${place}`, message });
@@ -82,11 +74,11 @@ class Group {
       }
       if (effect.type !== 'ask') continue;
       const { to, what, ref } = effect;
-      const message = this.#pass(place, effect.message);
+      const message = effect.message;
       const isThere = this.sides[+to] === this.sides[place];
       const answers = isThere ? this.handle(+to, { type: 'asked', from: `${place}`, what, message, ref: 1 }) : [];
       const given = answers.find(({ type }) => type === 'answer') as { message: object } | undefined;
-      const answer = given && this.#pass(+to, given.message);
+      const answer = given?.message;
       this.sent += JSON.stringify([message, answer]).length;
       this.handle(place, { type: 'answered', from: to, message: answer, ref });
     }
@@ -275,12 +267,12 @@ describe('where two sides have not met for days', () => {
 
 describe('saved data', () => {
   /** All that a replica saved, as it is given back. */
-  function reopened(saved: Effect[], writer: string, isReleased = false): Replica {
+  function reopened(saved: Effect[], writer: string, lacksMarks = false): Replica {
     const times = { syncIntervalMs: 10_000, tombstoneMs: DAY_MS, clockDriftMaxMs: 60_000 };
     const one = new Replica({ name: 's', writer, random: () => 0.5, limits: DEFAULT_STORE_LIMITS, ...times });
     for (const effect of saved) {
       if (effect.type !== 'save') continue;
-      const put = effect.put.filter((cell) => !isReleased || !isMark(cell)).map(storedEntry);
+      const put = effect.put.filter((cell) => !lacksMarks || !isMark(cell)).map(storedEntry);
       const drop = effect.drop.map((cell) => `r\0${cell.key}`);
       const input = {
         type: 'restore',
@@ -294,7 +286,7 @@ describe('saved data', () => {
     return one;
   }
 
-  test.each([false, true])('distinguishes deleted from unseen entries (older version: %s)', (isReleased) => {
+  test.each([false, true])('distinguishes deleted from unseen entries (disk without marks: %s)', (lacksMarks) => {
     const group = new Group({}, {});
     const saved: Effect[] = [];
     const one = group.all[0] as Replica;
@@ -310,13 +302,13 @@ describe('saved data', () => {
     group.delete(0, 'k');
     group.run(3 * DAY_MS, HOUR_MS);
     expect(one.table.size).toBe(0);
-    const again = reopened(saved, 'f'.repeat(16), isReleased);
+    const again = reopened(saved, 'f'.repeat(16), lacksMarks);
     const told = (cells: typeof old) =>
       again.handle({ type: 'told', from: 'x', message: encodeEntries('s', cells) }, 1, START_MS + 10 * DAY_MS);
     told(old);
     expect(again.table.size).toBe(0);
     told(old.map((cell) => ({ ...cell, writer: 'e'.repeat(16) })));
-    expect(again.table.size).toBe(isReleased ? 0 : 1);
+    expect(again.table.size).toBe(lacksMarks ? 0 : 1);
   });
 });
 
@@ -449,16 +441,6 @@ describe('with one clock ahead and another behind', () => {
     group.handle(SLOW, { type: 'restore', entries: cells, drop: [], floor: 0, broadcasts: false });
     group.delete(SLOW, 'k');
     expect(group.get('k')[SLOW]).toBeUndefined();
-  });
-
-  test('writes of an older version arrive by comparison', () => {
-    const group = skewed([0, -2000, 59_900]);
-    group.released.add(CORRECT);
-    group.set(FAST, 'fast');
-    group.run(10, 10);
-    group.set(CORRECT, 'k');
-    group.run(30_000);
-    expect(group.get('k')).toEqual(['k', 'k', 'k']);
   });
 });
 

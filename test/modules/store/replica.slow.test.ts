@@ -229,7 +229,7 @@ test('a malformed entry is skipped and the sync incomplete', () => {
 test('ignores future watermarks, future times and excess writers', () => {
   const one = replica('a');
   write(one, 'k', START_MS);
-  const compare = { n: 's', w: ['b'.repeat(16)], k: [0], f: 0, r: [...one.table.root] };
+  const compare = { n: 's', w: ['b'.repeat(16)], k: [0], f: 0, r: [...one.table.root], s: [...one.seen.root] };
   const ask = (more: object) =>
     one.handle({ type: 'asked', from: 'other', what: 'compare', message: { ...compare, ...more }, ref: 1 }, START_MS);
   ask({ f: Number.MAX_SAFE_INTEGER });
@@ -338,7 +338,12 @@ test('an impossible watermark does not affect recent writes', () => {
   write(one, 'ours', nowMs);
   const [ask] = asks(begin(one, nowMs, ['x'])) as [Ask];
   const has = { n: 's', w: ['b'.repeat(16)], k: [timeAt(nowMs)], f: timeAt(nowMs) };
-  const asked = { type: 'asked', from: 'x', what: 'compare', message: { ...has, r: [...one.table.root] } } as const;
+  const asked = {
+    type: 'asked',
+    from: 'x',
+    what: 'compare',
+    message: { ...has, r: [...one.table.root], s: [...one.seen.root] },
+  } as const;
   one.handle({ ...asked, ref: 1 }, nowMs);
   const young = { ...cellOf('young'), time: timeAt(nowMs - 1000) };
   hear(one, [young], nowMs);
@@ -356,7 +361,7 @@ test('bounds memory when a peer keeps naming new writers', () => {
   for (let i = 0; i < 20; i++) {
     const others = Array.from({ length: 255 }, (_, j) => (i * 255 + j).toString(16).padStart(16, '0'));
     const w = ['b'.repeat(16), ...others];
-    const message = { n: 's', w, k: w.map(() => 1), f: 0, r: [...one.table.root] };
+    const message = { n: 's', w, k: w.map(() => 1), f: 0, r: [...one.table.root], s: [...one.seen.root] };
     one.handle({ type: 'asked', from: 'x', what: 'compare', message, ref: 1 }, START_MS);
   }
   const forgets = vi.spyOn(Map.prototype, 'delete');

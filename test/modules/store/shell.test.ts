@@ -14,7 +14,7 @@ describe('a disk', () => {
   function place(kept: readonly unknown[] = []) {
     const log: string[] = [];
     const ends: ((works: boolean) => void)[] = [];
-    const persistence: StorePersistence = {
+    const storage: StorePersistence = {
       open: async () => {
         log.push('open');
         return kept as never;
@@ -31,12 +31,12 @@ describe('a disk', () => {
       ends.shift()?.(works);
       await settled();
     };
-    return { persistence, log, end };
+    return { storage, log, end };
   }
 
   test('is closed even if the last save fails', async () => {
-    const { persistence, log, end } = place();
-    const { h, a } = await stores(1, { persistence });
+    const { storage, log, end } = place();
+    const { h, a } = await stores(1, { storage });
     a.set('k', 1);
     const flushed = expect(a.flush()).rejects.toEqual(code('ERR_CLOSED'));
     await settled();
@@ -52,8 +52,8 @@ describe('a disk', () => {
 
   test('is retried once at close after a failure', async () => {
     for (const works of [true, false]) {
-      const { persistence, log, end } = place();
-      const { h, a } = await stores(1, { persistence });
+      const { storage, log, end } = place();
+      const { h, a } = await stores(1, { storage });
       a.set('k', 1);
       await settled();
       await end(false);
@@ -74,8 +74,8 @@ describe('a disk', () => {
   });
 
   test('may save at once, without a promise', async () => {
-    const { persistence } = place();
-    const { h, a } = await stores(1, { persistence: { ...persistence, save: (() => {}) as never } });
+    const { storage } = place();
+    const { h, a } = await stores(1, { storage: { ...storage, save: (() => {}) as never } });
     a.set('k', 1);
     await settled();
     expect(a.stats()).toMatchObject({ unsaved: 0, saves: 1, savesFailed: 0 });
@@ -83,8 +83,8 @@ describe('a disk', () => {
   });
 
   test('saves a change whose handler closes the store', async () => {
-    const { persistence, log, end } = place();
-    const { h, a } = await stores(1, { persistence });
+    const { storage, log, end } = place();
+    const { h, a } = await stores(1, { storage });
     let closed: Promise<void> | undefined;
     a.watch('k', () => {
       closed = a.close();
@@ -98,8 +98,8 @@ describe('a disk', () => {
   });
 
   test('must save a write before it is confirmed', async () => {
-    const { persistence, end } = place();
-    const { h, a } = await stores(1, { persistence });
+    const { storage, end } = place();
+    const { h, a } = await stores(1, { storage });
     let confirmed = false;
     const written = a.set('k', 1, { acks: 'majority' }).then(() => {
       confirmed = true;
@@ -115,9 +115,9 @@ describe('a disk', () => {
 
   test('that does not save any more confirms nothing', async () => {
     const [h, m0, m1] = await pair();
-    const { persistence, end } = place();
+    const { storage, end } = place();
     const a = await storeOn(h, m0);
-    const b = await storeOn(h, m1, { persistence });
+    const b = await storeOn(h, m1, { storage });
     await h.clock.advance(2000);
     const written = a.set('k', 1, { acks: 1, timeoutMs: 3000 });
     await h.clock.advance(100);
@@ -133,18 +133,18 @@ describe('a disk', () => {
 
   test('is closed when its data is unreadable', async () => {
     const h = new Harness();
-    const { persistence, log } = place([{ put: new Map([['r', [99]]]), drop: [], floor: 0 }]);
+    const { storage, log } = place([{ put: new Map([['r', [99]]]), drop: [], floor: 0 }]);
     const member = await h.member();
-    await expect(storeOn(h, member, { persistence })).rejects.toEqual(code('ERR_STORAGE'));
+    await expect(storeOn(h, member, { storage })).rejects.toEqual(code('ERR_STORAGE'));
     expect(log).toEqual(['open', 'close']);
     expect((await storeOn(h, member)).keys()).toEqual([]);
   });
 
   test('that cannot be opened is not closed', async () => {
     const h = new Harness();
-    const { persistence, log } = place();
-    const broken = { ...persistence, open: () => Promise.reject(new Error('not today')) };
-    await expect(storeOn(h, await h.member(), { persistence: broken })).rejects.toThrow('not today');
+    const { storage, log } = place();
+    const broken = { ...storage, open: () => Promise.reject(new Error('not today')) };
+    await expect(storeOn(h, await h.member(), { storage: broken })).rejects.toThrow('not today');
     expect(log).toEqual([]);
   });
 
@@ -178,7 +178,7 @@ describe('a watcher', () => {
   });
 
   test('drops and counts the oldest changes when far behind', async () => {
-    const { a } = await stores(1, { limits: { writesPerSecond: 20_000 } });
+    const { a } = await stores(1, { limits: { writesPerS: 20_000 } });
     const changes = a.changes();
     for (let i = 0; i <= 10_000; i++) a.set('k', i);
     expect([((await changes.next()).value as StoreChange).value, a.stats().changesDropped]).toEqual([1, 1]);
@@ -218,12 +218,12 @@ describe('a watcher', () => {
 test.each(['leave', 'close'] as const)('a store stops completely on cluster %s', async (end) => {
   const [h, one, other] = await pair();
   const log: string[] = [];
-  const persistence = {
+  const storage = {
     open: async () => [],
     save: async () => void log.push('save'),
     close: async () => void log.push('close'),
   };
-  const a = await storeOn(h, one, { persistence });
+  const a = await storeOn(h, one, { storage });
   const b = await storeOn(h, other);
   a.set('k', 1);
   await h.clock.advance(100);
@@ -253,7 +253,7 @@ test('a member with only other stores delays nobody', async () => {
   const asked = m0.request(m1.id, QUERIES.compare, { n: 'default' });
   expect(await h.within(asked, 1000)).toBe(null);
   const a = await storeOn(h, m0);
-  await h.within(a.ready, 1000);
+  await h.within(a.whenReady(), 1000);
   expect(a.stats()).not.toHaveProperty('messagesMalformed');
 });
 
@@ -289,11 +289,11 @@ test('a connecting member waits for the others’ data', async () => {
   const { h, a } = await stores(1);
   a.set('k', 1);
   const b = await storeOn(h, await h.member({ join: ['m0'] }));
-  await h.within(b.ready, 2000);
+  await h.within(b.whenReady(), 2000);
   expect(b.get('k')).toBe(1);
   const alone = await storeOn(h, await h.member({ join: ['nobody'] }));
   let ready = false;
-  alone.ready.then(() => {
+  alone.whenReady().then(() => {
     ready = true;
   });
   await h.clock.advance(4000);
@@ -301,7 +301,7 @@ test('a connecting member waits for the others’ data', async () => {
   await h.clock.advance(1500);
   expect(ready).toBe(true);
   const first = await storeOn(h, await h.member({ join: ['m3'] }));
-  await h.within(first.ready, 500);
+  await h.within(first.whenReady(), 500);
 });
 
 test('becomes ready when left alone before syncing', async () => {
@@ -309,7 +309,7 @@ test('becomes ready when left alone before syncing', async () => {
   m0.handle(QUERIES.compare, () => new Promise(() => {}));
   const b = await storeOn(h, m1);
   let ready = false;
-  b.ready.then(() => {
+  b.whenReady().then(() => {
     ready = true;
   });
   await h.clock.advance(1000);
@@ -362,12 +362,12 @@ test('counts and logs exceptions from application code', async () => {
   const [h, m0, m1] = await pair({ logger });
   const fail = (text: string) => failing(text);
   let saves = 0;
-  const persistence = {
+  const storage = {
     open: async () => [],
     save: async () => void (++saves < 3 && fail('the disk is full')()),
     close: fail('the disk is gone') as never,
   };
-  const a = await storeOn(h, m0, { persistence });
+  const a = await storeOn(h, m0, { storage });
   const b = await storeOn(h, m1, { members: fail('no such zone') });
   const seen: unknown[] = [];
   a.watch('k', fail('a handler'));
@@ -414,12 +414,12 @@ test('a peer that is still loading its store is not counted as malformed', async
   const [h, m0, m1] = await pair();
   let loaded = () => {};
   const open = () => new Promise<[]>((resolve) => (loaded = () => resolve([])));
-  const loading = storeOn(h, m1, { persistence: { open, save: async () => {}, close: async () => {} } });
+  const loading = storeOn(h, m1, { storage: { open, save: async () => {}, close: async () => {} } });
   const a = await storeOn(h, m0, { random: () => 0.25 });
   await h.clock.advance(1000);
   expect(a.stats().comparisonsFailed).toBe(1);
   expect(a.stats()).not.toHaveProperty('messagesMalformed');
   loaded();
   await loading;
-  await h.within(a.ready, 15_000);
+  await h.within(a.whenReady(), 15_000);
 });

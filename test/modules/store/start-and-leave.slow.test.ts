@@ -130,14 +130,6 @@ test('a handover includes updates behind pages of refused entries', async () => 
   expect(keys.filter((key) => stores[1].get(key) !== 'new')).toEqual([]);
 });
 
-test('a handover gives up on full replicas of older releases', async () => {
-  const { first } = await fullCache({ limits: { cellsMax: 8 } });
-  const request = first.request.bind(first) as (...values: unknown[]) => Promise<object>;
-  Object.assign(first, { request: async (...values: unknown[]) => ({ ...(await request(...values)), q: undefined }) });
-  const left = first.leave();
-  expect([await resolvesWithin(1500, left), await resolvesWithin(1500, left)]).toEqual([false, true]);
-});
-
 test('a download skips a value that is too large', async () => {
   const { cluster, stores } = await replicas(1);
   await Promise.all([stores[0].set('large', 'x'.repeat(200)), stores[0].set('small', 1)]);

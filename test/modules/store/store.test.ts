@@ -47,7 +47,7 @@ describe('registers', () => {
     a.delete('k0');
     await h.clock.advance(100);
     const b = await storeOn(h, m1);
-    await h.within(b.ready, 5000);
+    await h.within(b.whenReady(), 5000);
     expect(b.entries().sort()).toEqual(a.entries().sort());
     expect([b.keys().length, b.setOf('s').values(), b.stats().cells]).toEqual([99, ['x'], 101]);
   });
@@ -287,11 +287,22 @@ describe('limits', () => {
     ]) {
       await expect(storeOn(h, member, bad)).rejects.toEqual(code('ERR_OPTION'));
     }
-    for (const unknown of [{ persistance: {} }, { limits: { cells: 1 } }]) {
+    for (const unknown of [{ storag: {} }, { limits: { cells: 1 } }]) {
       await expect(storeOn(h, member, unknown as object)).rejects.toThrow(
-        /^option .* is unknown; (did you mean (persistence|cellsMax)\?|there are )/,
+        /^option .* is unknown; (did you mean (storage|cellsMax)\?|there are )/,
       );
     }
+  });
+
+  test.each([
+    ['persistence', { persistence: { open: async () => [], save: async () => {} } }],
+    ['limits.writesPerSecond', { limits: { writesPerSecond: 1 } }],
+    ['limits.toldPerSecond', { limits: { toldPerSecond: 1 } }],
+  ])('the deleted option %s is refused, not ignored', async (name, options) => {
+    const [h, member] = await alone();
+    await expect(storeOn(h, member, options as object)).rejects.toEqual(
+      code('ERR_OPTION', RegExp(`${name} is unknown`)),
+    );
   });
 });
 
@@ -300,7 +311,7 @@ describe('a storage', () => {
   function place() {
     const kept: StoredChange[] = [];
     const disk = { fails: false };
-    const persistence: StorePersistence = {
+    const storage: StorePersistence = {
       open: async () => structuredClone(kept),
       async save(change) {
         if (disk.fails) throw new Error('the disk is full');
@@ -308,13 +319,13 @@ describe('a storage', () => {
       },
       close: async () => {},
     };
-    return { persistence, kept, disk };
+    return { storage, kept, disk };
   }
 
   test('receives batched changes and restores them', async () => {
     const [h, m0, m1] = await pair();
-    const { persistence, kept } = place();
-    const a = await storeOn(h, m0, { persistence });
+    const { storage, kept } = place();
+    const a = await storeOn(h, m0, { storage });
     const b = await storeOn(h, m1);
     a.set('k', 1);
     a.set('k', 2);
@@ -323,7 +334,7 @@ describe('a storage', () => {
     // And once whose disk it is.
     expect(kept.map(({ put }) => put.size)).toEqual([2, 1]);
     await a.close();
-    const again = await storeOn(h, m0, { persistence });
+    const again = await storeOn(h, m0, { storage });
     expect(again.entries()).toEqual([
       ['k', 2],
       ['of b', 1],
@@ -335,9 +346,9 @@ describe('a storage', () => {
 
   test('logs a lasting failure when the store closes', async () => {
     const h = new Harness();
-    const { persistence, disk } = place();
+    const { storage, disk } = place();
     const logger = recorder();
-    const a = await storeOn(h, await h.member({ logger }), { persistence });
+    const a = await storeOn(h, await h.member({ logger }), { storage });
     disk.fails = true;
     a.set('k', 1);
     a.set('l', 1);
@@ -348,8 +359,8 @@ describe('a storage', () => {
 
   test('that fails is tried again, and loses nothing', async () => {
     const h = new Harness();
-    const { persistence, kept, disk } = place();
-    const a = await storeOn(h, await h.member(), { persistence });
+    const { storage, kept, disk } = place();
+    const a = await storeOn(h, await h.member(), { storage });
     disk.fails = true;
     a.set('k', 1);
     a.set('l', 1);
@@ -374,13 +385,13 @@ describe('a storage', () => {
   test('is loaded before any message is handled', async () => {
     const [h, m0, m1] = await pair();
     const a = await storeOn(h, m0);
-    const { persistence, kept } = place();
+    const { storage, kept } = place();
     let read = () => {};
     const reading = new Promise<void>((resolve) => {
       read = resolve;
     });
-    const slow: StorePersistence = { ...persistence, open: (whole) => reading.then(() => persistence.open(whole)) };
-    const opening = storeOn(h, m1, { persistence: slow });
+    const slow: StorePersistence = { ...storage, open: (whole) => reading.then(() => storage.open(whole)) };
+    const opening = storeOn(h, m1, { storage: slow });
     let confirmed = false;
     const written = a.set('k', 1, { acks: 1 }).then(() => {
       confirmed = true;
@@ -401,7 +412,7 @@ describe('snapshots', () => {
     const source = (await stores(1)).a;
     for (const key of ['live', 'deleted']) source.set(key, 1);
     let whole: (() => StoredChange) | undefined;
-    const persistence: StorePersistence = {
+    const storage: StorePersistence = {
       open: async (snapshot) => {
         whole = snapshot;
         return [];
@@ -409,7 +420,7 @@ describe('snapshots', () => {
       save: async () => {},
       close: async () => {},
     };
-    const { h, a } = await stores(1, { ...SHORT_TOMBSTONES, persistence });
+    const { h, a } = await stores(1, { ...SHORT_TOMBSTONES, storage });
     a.restore(source.snapshot());
     a.delete('deleted');
     const keys = () => a.snapshot().cells.flatMap(([, key]) => key || []);

@@ -1,5 +1,5 @@
 /** Linked hubs whose frames arrive only when a test delivers them. */
-import { type Frame, FrameCodec, LAYOUTS } from '../../../../src/modules/channel/hub/frames.js';
+import { type Frame, FrameCodec } from '../../../../src/modules/channel/hub/frames.js';
 import { Hub } from '../../../../src/modules/channel/hub/hub.js';
 import { Random } from '../../../../src/protocol/random.js';
 
@@ -11,7 +11,6 @@ export interface Sent extends Frame {
   readonly isDirect: boolean;
 }
 
-const { direct: _, context: _context, plain: _plain, ...LAYOUTS_0_3 } = LAYOUTS;
 const codec = new FrameCodec();
 
 /** Linked hubs, each with one subscriber in `room`. */
@@ -31,12 +30,11 @@ export class Hubs {
   nowMs = 0;
   #seq = 0;
 
-  /** @param oldCount - how many of the last hubs do not announce direct packets. */
-  constructor(count: number, oldCount = 0) {
+  constructor(count: number) {
     const random = new Random(1);
     const ignore = () => {};
     this.all = Array.from({ length: count }, (_, from) => {
-      const hub = new Hub({
+      return new Hub({
         ...{ self: `${from}`, epochMs: 1.8e12, messageBytesMax: 100_000, queueBytesMax: 2 ** 24 },
         ...{ probe: ignore, wake: ignore, afterTurn: ignore, count: ignore },
         now: () => this.nowMs,
@@ -50,8 +48,6 @@ export class Hubs {
           overdue: () => this.overdue.push(from),
         },
       });
-      if (from >= count - oldCount) Object.assign(hub.mesh, { codec: new FrameCodec(LAYOUTS_0_3) });
-      return hub;
     });
     this.gaps = this.all.map(() => 0);
     this.messages = this.all.map(() => []);

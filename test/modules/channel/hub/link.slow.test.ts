@@ -3,14 +3,11 @@ import { describe, expect, test } from 'vitest';
 import type { HubLink } from '../../../../src/modules/channel/hub/link.js';
 import { Hubs, type Sent } from './hubs.js';
 
-describe.each([
-  ['a present hub', 0],
-  ['a hub of version 0.3.0', 1],
-])('confirmations by %s', (_, oldCount) => {
+describe('confirmations', () => {
   const isFromFirst = ({ from }: Sent) => from === 0;
 
   function busyPeer(gapMs: number, senders: number): Hubs {
-    const hubs = new Hubs(2, oldCount);
+    const hubs = new Hubs(2);
     for (let i = 0; i < 60; i++) {
       hubs.publish(1, `other${i % senders}`);
       hubs.advance(gapMs);
@@ -27,7 +24,7 @@ describe.each([
   });
 
   test('need every hub, and one frame from each', () => {
-    const hubs = new Hubs(3, oldCount);
+    const hubs = new Hubs(3);
     const isConfirmed = hubs.publish(0, 'ada');
     const held: Sent[] = [];
     const frames = hubs.deliver({ passes: (one) => one.from !== 2 || held.push(one) < 0 });
@@ -41,7 +38,7 @@ describe.each([
     ['are immediate among eight quiet hubs', 48, { frames: 14, isImmediate: true }],
     ['cost no frame among eight busy hubs', 8, { frames: 7, isImmediate: false }],
   ])('%s', (_, gapMs, expected) => {
-    const hubs = new Hubs(8, oldCount);
+    const hubs = new Hubs(8);
     const results = Array.from({ length: 400 }, (_, i) => {
       const isConfirmed = hubs.publish(i % 8, `user${i}`);
       return { frames: hubs.advance(gapMs / 8).length, isImmediate: isConfirmed() };
@@ -61,7 +58,7 @@ describe.each([
   });
 
   test('are requested after 24 ms when a busy peer stops', () => {
-    const hubs = new Hubs(2, oldCount);
+    const hubs = new Hubs(2);
     const frames = Array.from({ length: 300 }, (_, i) => {
       for (const index of [0, 1]) hubs.publish(index, `user${index}${i % 5}`);
       return hubs.advance(1);

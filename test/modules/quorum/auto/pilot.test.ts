@@ -37,7 +37,7 @@ function joiner(tagged = ['leader']) {
   const snapshot = { index: 1, term: 1, configuration: { voters: ['founder#b.0'] }, state: null };
   const heartbeat = (nowMs: number) => {
     const log = { previousIndex: 1, previousTerm: 1, entries: [], commit: 1, snapshot };
-    const envelope = { from: 'leader#b.0', to: replica.id, term: 2, sentAtMs: nowMs, leads: true };
+    const envelope = { from: 'leader#b.0', to: replica.id, term: 2, sentAtMs: nowMs, leads: true, leaseMs: LEASE_MS };
     replica.handle({ type: 'message', message: { type: 'append', ...envelope, ...log } }, nowMs);
   };
   heartbeat(0);

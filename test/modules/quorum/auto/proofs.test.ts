@@ -32,7 +32,7 @@ test('the leave of another process with its id proves nothing', () => {
 function survivor() {
   const origin = { id: 'ours', root: 'ours', generation: 0, since: 1 };
   const own = { term: 1, index: 1, configuration: { voters: [VOTER, 'b#boot.0'] } };
-  const counts = { holdMs: 0, longestMs: 1000, floor: 0, term: 1 };
+  const counts = { holdMs: 0, longestMs: 1000, grantsMs: 1000, ageMs: 0, floor: 0, term: 1 };
   const flags = { eligible: true, founding: false, recovers: true };
   const status: Status = { boot: 'boot', role: 'candidate', origin, own, ...counts, ...flags };
   const proofs = trackedSince(0);
