@@ -10,13 +10,8 @@ const LOOK_MS = 1000;
 const SKEW_MS = 1000;
 const KINDS = ['register', 'map', 'set'] as const;
 
-interface FullOptions extends HistoryOptions {
-  /** A key may be lost if, once it is `tombstoneMs` old, some replica still lacks it and does not list its writer. */
-  losesUnlisted?: boolean;
-}
-
 /** @throws Error: a rule was broken. */
-export function runFull({ losesUnlisted, ...options }: FullOptions): History {
+export function runFull(options: HistoryOptions): History {
   const forgetMs = options.seed % 2 === 0 ? 5000 : Number.POSITIVE_INFINITY;
   const tombstoneMs = options.seed % 3 === 0 ? 30_000 : 86_400_000;
   const limits = { cellsMax: 48 };
@@ -27,7 +22,7 @@ export function runFull({ losesUnlisted, ...options }: FullOptions): History {
   type Key = { kind: Kind; key: string; field: string };
   const has = (place: Place, { kind, key, field }: Key) =>
     place.replica?.table.visible(kind, key, field, world.clock(place)) !== undefined;
-  const live = new Map<Key, { writer: Place; atMs: number }>();
+  const live = new Set<Key>();
   const deleted: Key[] = [];
 
   network.change({ loss: random.below(2) * 0.1 });
@@ -35,16 +30,8 @@ export function runFull({ losesUnlisted, ...options }: FullOptions): History {
     place.usualSkewMs = random.below(SKEW_MS);
     world.at(place.index === 0 ? pick([0, random.below(BUSY_MS)]) : 0, () => world.start(place));
   }
-  const excuseUnlisted = () => {
-    for (const [key, { writer, atMs }] of live) {
-      if (world.nowMs + LOOK_MS + SKEW_MS < atMs + world.options.tombstoneMs) continue;
-      const lacking = places.filter((place) => place !== writer && place.replica && !has(place, key));
-      if (lacking.some(({ knows }) => !knows.has(writer.member))) live.delete(key);
-    }
-  };
   const looking = () => {
     for (const place of places) world.look(place);
-    if (losesUnlisted) excuseUnlisted();
     world.at(LOOK_MS, looking);
   };
   looking();
@@ -59,7 +46,7 @@ export function runFull({ losesUnlisted, ...options }: FullOptions): History {
       const key = kind === 'register' ? { kind, key: `k${n}`, field: '' } : { kind, key: kind, field: `s${n}` };
       world.write(writer, { type: 'put', ...key, value: true, ttlMs: expires ? 1000 : 0 });
       if (expires || !has(writer, key)) return;
-      live.set(key, { writer, atMs: world.nowMs });
+      live.add(key);
       if (stays) return;
       world.at(random.below(2000), () => {
         const holders = places.filter((place) => has(place, key));
@@ -88,8 +75,8 @@ export function runFull({ losesUnlisted, ...options }: FullOptions): History {
   world.run(20_000);
 
   const isKept = (key: Key) => places.every((place) => has(place, key));
-  world.run(60_000, () => [...live.keys()].every(isKept) && world.agreed());
-  const lost = [...live.keys()].find((key) => !isKept(key));
+  world.run(60_000, () => [...live].every(isKept) && world.agreed());
+  const lost = [...live].find((key) => !isKept(key));
   if (lost) throw new Error(`a live key is lost: ${JSON.stringify(lost)}`);
   world.judge();
   const back = deleted.find((key) => places.some((place) => has(place, key)));

@@ -128,7 +128,7 @@ test('sends long keys in pages too', () => {
 test('retries after an unreadable response at the usual interval', () => {
   const [one, other] = [replica('a', {}, 10_000), replica('b', {}, 10_000)];
   write(other, 'k', START_MS);
-  const compare = { n: 's', w: ['b'.repeat(16)], k: [0], f: 0, r: [...other.table.root] };
+  const compare = { n: 's', w: ['b'.repeat(16)], k: [0], f: 0, r: [...other.table.root], s: [...other.seen.root] };
   let asked = 0;
   begin(one, START_MS);
   for (let nowMs = START_MS; nowMs < START_MS + 60_000; nowMs += 50) {

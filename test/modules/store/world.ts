@@ -42,7 +42,7 @@ export interface HistoryOptions {
   small?: boolean;
   /** Tombstones are discarded early, so old versions may pass through. The last place is a leaf. */
   full?: boolean;
-  /** The first place runs this earlier release, and never restarts. */
+  /** The first place runs this class of the previous release, and never restarts. */
   released?: typeof Replica;
 }
 
