@@ -25,6 +25,8 @@ export interface GoRules {
   send(row: KnownMember, message: Outgoing, reliable: boolean, ref: number): void;
   /** Sends a request to a Go peer; `done` is called once. */
   request(row: KnownMember, message: Outgoing, timeoutMs: number, done: (response: RequestResult) => void): void;
+  /** Whether a member is a Go peer that has sent a frame which our compressor could decompress. */
+  hasOurCompressor(row: KnownMember): boolean;
   /** A Go peer was added to the table or has a new state or incarnation. */
   changed(row: MemberRow): void;
   metadataChanged(): void;

@@ -19,6 +19,8 @@ interface Given {
   tcpOnly?: boolean;
   /** How far its clock is ahead. */
   aheadMs?: number;
+  /** It compresses payloads of at least this size with snappy. */
+  compressFrom?: number;
 }
 
 export class MemoryGoPeer extends GoPeer {
@@ -33,8 +35,15 @@ export class MemoryGoPeer extends GoPeer {
     private readonly transport: Transport,
     private readonly given: Given,
   ) {
-    const { version, aheadMs = 0 } = given;
-    super(id, address, {}, { codec: shamaton(), version }, new Random(7), harness.clock.epochMs + aheadMs);
+    const { version, aheadMs = 0, compressFrom } = given;
+    super(
+      id,
+      address,
+      {},
+      { codec: shamaton(), version, compressFrom },
+      new Random(7),
+      harness.clock.epochMs + aheadMs,
+    );
   }
 
   /** Starts a peer that has not joined. */

@@ -15,8 +15,8 @@ import type { AddressedPacket, BroadcastMessage } from '../../wire/packet.js';
 import { V1_TYPE, type V1Message, type V1Packet } from '../../wire/v1/packet.js';
 import { v1Part } from '../addresses.js';
 import type { Contact, GoRules } from '../go-rules.js';
-import type { ExchangeDone, Outgoing, PacketSource, RequestResult } from '../input.js';
-import { isActive, type MemberRow } from '../membership/row.js';
+import type { ExchangeDone, Outgoing, Packet, PacketSource, RequestResult } from '../input.js';
+import { isActive, type KnownMember, type MemberRow } from '../membership/row.js';
 import type { MemberRequests } from '../requests/member-requests.js';
 import { Exchanges } from './exchanges.js';
 import { Introductions } from './introductions.js';
@@ -53,6 +53,8 @@ class V1Rules implements GoRules, Rules {
   readonly #leafRequests: LeafRequests;
   readonly #introductions: Introductions;
   readonly #relay: Relay;
+  /** Go peers do not announce their compressor. This has the incarnation in which each last used ours. */
+  readonly #compressing = new WeakMap<KnownMember, bigint>();
 
   constructor(
     private readonly context: RulesContext,
@@ -74,10 +76,25 @@ class V1Rules implements GoRules, Rules {
     else if (packet.message.kind === 'data' && packet.replyExpected) {
       this.#onRequest(packet, packet.message.payload, source, leaf);
     } else exchanges.respond(source, packet, this.#respond(packet, source, leaf), leaf?.id);
+    this.#learnCompressor(packet);
   }
 
   exchanged(result: ExchangeDone): void {
     this.exchanges.ended(result);
+    if (result.packet?.dialect === 'v1') this.#learnCompressor(result.packet);
+  }
+
+  /** Call it after handling the packet, which may add its sender to the table. */
+  #learnCompressor({ senderId, message, wasCompressed }: Extract<Packet, V1Packet>): void {
+    const row = this.context.members.get(senderId);
+    if (row?.dialect !== 'v1') return;
+    if (wasCompressed) this.#compressing.set(row, row.incarnation);
+    // A join may come from a restarted process with other options.
+    else if (message.kind === 'join') this.#compressing.delete(row);
+  }
+
+  hasOurCompressor(row: KnownMember): boolean {
+    return this.#compressing.get(row) === row.incarnation;
   }
 
   /** The leaf that a packet is addressed to, if it is alive and Go peers can reach it. */

@@ -54,6 +54,8 @@ describe('a type by name', () => {
     const error = code('ERR_NO_HANDLER', /is a Go peer.*by a number/);
     await expect(member.send(go.id, defineMessage('chat'), 1)).rejects.toEqual(error);
     await expect(member.request(go.id, order, 1)).rejects.toEqual(error);
+    const leaf = await h.leafAt(member);
+    await expect(leaf.send(go.id, defineMessage('chat'), 1)).rejects.toEqual(error);
     for (const type of ['chat', 129]) await member.broadcast(defineMessage(type), 1);
     await h.clock.advance(500);
     expect(member.stats().v1BroadcastsSent).toBe(1);
