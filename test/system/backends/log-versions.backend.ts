@@ -1,7 +1,7 @@
-/** The log of a durable store, written and compacted by a release and by today's code, on each real backend. */
+/** The log of a durable store, written and compacted by the previous release and by today's code, on each real backend. */
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Store } from '../../../src/modules/store/store.js';
-import { bothWays, describeReleases, SINCE_0_5, today, type Version } from '../versions/versions.js';
+import { bothWays, describeReleases, today, type Version } from '../versions/versions.js';
 import { connect, KINDS, type Kind, newName } from './kinds.js';
 import { formed, optionsFor, SOON } from './members.js';
 
@@ -90,4 +90,4 @@ function declare(released: Version): void {
   });
 }
 
-await describeReleases('a durable log', declare, SINCE_0_5);
+await describeReleases('a durable log', declare);

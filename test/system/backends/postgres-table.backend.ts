@@ -1,9 +1,9 @@
-/** The choice between the private and the public table, beside the application's tools and replicas of 0.4.0. */
+/** The choice between the private and the public table, beside the application's tools and released replicas. */
 import { execFile } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { install } from '../../../tools/packages.mjs';
 import {
   PASSWORD,
@@ -12,9 +12,9 @@ import {
   startPgBouncer,
   startPostgres,
 } from '../../support/io/databases.js';
-import { describeReleases, today, type Version } from '../versions/versions.js';
+import { bothWays, describeReleases, today, type Version } from '../versions/versions.js';
 import { connect, failure, newName, useAll } from './kinds.js';
-import { formed, log, optionsFor, reasons, SOON } from './members.js';
+import { formed, optionsFor } from './members.js';
 
 const run = promisify(execFile);
 const ENTRY = { id: 'a', address: 'here' };
@@ -187,62 +187,54 @@ test("a public table stays public until the guide's SQL moves it", async () => {
   await sql('drop table public.isogossip');
   const version = await database.write('locks', undefined, 'held');
   expect(await schemas()).toEqual(['public']);
-  await sql(/```sql\n(.*?)```/s.exec(readFileSync('docs/upgrading-older.md', 'utf8'))?.[1] ?? '');
+  await sql(
+    /# Move the table out of.*?```sql\n(.*?)```/s.exec(readFileSync('docs/guide/backend.md', 'utf8'))?.[1] ?? '',
+  );
   expect(await database.write('locks', version, 'renewed')).toBeDefined();
   expect([await stored(url), await schemas()]).toEqual(['renewed', ['isogossip']]);
 });
 
-async function startReplica(version: Version, url: string, sessionTtlMs = 2000) {
+test.each([
+  ['older', 1, '{"term":2}'],
+  ['newer', 3, undefined],
+])('a public record stops writes, then goes: %s', async (_name, term, left) => {
+  const { name, url, sql } = await createDatabase();
+  await store(url, '{"term":2}');
+  await sql(`${PUBLIC_TABLE}; insert into public.isogossip values
+    ('shop', 'member', 'a', '', null, '2100-01-01'), ('shop', 'record', 'locks', '{"term":${term}}', 'v', null)`);
+  const database = await connect(url, 'shop');
+  expect(await failure(database.write('other', undefined, 'held'))).toContain('add ?schema=isogossip');
+  await sql("update public.isogossip set expires = '2000-01-01' where kind = 'member'");
+  expect((await database.read('locks', undefined)).value).toBe(left);
+  expect(await server.sql('select from public.isogossip', name)).toEqual([]);
+});
+
+async function startReplica(version: Version, url: string) {
   const cluster = await version['./server'].startCluster(optionsFor(url, 'shop'));
   onTestFinished(() => cluster.close());
-  return { cluster, locks: await version['./lock'].createLocks(cluster, { sessionTtlMs }) };
+  return { cluster, locks: await version['./lock'].createLocks(cluster, { sessionTtlMs: 2000 }) };
 }
 
-await describeReleases(
-  'beside a released replica',
-  (released) => {
-    test.each([
-      ['public', released, today, ''],
-      ['isogossip', today, released, '?schema=isogossip'],
-    ])('both share the table in %s', async (schema, first, second, query) => {
-      const { url, schemas } = await createDatabase();
-      const a = await startReplica(first, url);
+await describeReleases('beside a released replica', (released) => {
+  describe.each(['public', 'isogossip'])('in the schema %s', (schema) => {
+    test.each(bothWays(released))('both share the table of $name', async (first, second) => {
+      const { url, guestUrl, schemas } = await createDatabase();
+      const shared = schema === 'public' ? guestUrl : url;
+      const a = await startReplica(first, shared);
       await a.locks.acquire('job');
-      const b = await startReplica(second, url + query);
+      const b = await startReplica(second, shared);
       await formed([a.cluster, b.cluster]);
       expect([await b.locks.tryAcquire('job'), await schemas()]).toEqual([undefined, [schema]]);
     });
+  });
 
-    test('two applications with one cluster name upgrade separately', async () => {
-      const { url, sql } = await createDatabase();
-      await sql('create schema isogossip');
-      const [a, b] = await Promise.all([
-        startReplica(released, url),
-        startReplica(released, `${url}?schema=isogossip`),
-      ]);
-      await Promise.all([a.locks.acquire('a'), b.locks.acquire('b')]);
-      const upgraded = await startReplica(today, url);
-      expect(await upgraded.locks.tryAcquire('a')).toBeUndefined();
-      expect(await upgraded.locks.tryAcquire('b')).toBeDefined();
-    });
-
-    test('locks end before a public record opens, and resume', async () => {
-      const { url } = await createDatabase();
-      const ours = await startReplica(today, url, 4000);
-      let held = await ours.locks.acquire('job');
-      // The second rollback must not find the open record of the first.
-      for (const isLast of [false, true]) {
-        const stray = await startReplica(released, url);
-        const taken = await stray.locks.acquire('job');
-        expect(held.signal.aborted).toBe(true);
-        for (const text of [log, reasons(ours.cluster)]) expect(text).toContain('add ?schema=isogossip');
-        if (isLast) return;
-        await stray.cluster.leave();
-        await expect.poll(() => reasons(ours.cluster), SOON).not.toContain('schema');
-        held = await ours.locks.acquire('job');
-        expect(held.token).toBeGreaterThan(taken.token);
-      }
-    });
-  },
-  ['39f1671c'],
-);
+  test('two applications with one cluster name upgrade separately', async () => {
+    const { url, sql } = await createDatabase();
+    await sql(`${PUBLIC_TABLE}; create schema isogossip`);
+    const [a, b] = await Promise.all([startReplica(released, url), startReplica(released, `${url}?schema=isogossip`)]);
+    await Promise.all([a.locks.acquire('a'), b.locks.acquire('b')]);
+    const upgraded = await startReplica(today, url);
+    expect(await upgraded.locks.tryAcquire('a')).toBeUndefined();
+    expect(await upgraded.locks.tryAcquire('b')).toBeDefined();
+  });
+});

@@ -1,6 +1,6 @@
-/** An upgrade from 0.4.0 or later and its rollback, on each real backend. */
+/** An upgrade from the previous release and its rollback, on each real backend. */
 import { test, vi } from 'vitest';
-import { describeReleases, SINCE_0_4, today, type Version } from '../versions/versions.js';
+import { describeReleases, today, type Version } from '../versions/versions.js';
 import { KINDS, newName } from './kinds.js';
 import { alive, echo, optionsFor, SHORT, SOON } from './members.js';
 
@@ -36,7 +36,6 @@ function declare(released: Version): void {
 
       const works = ({ id }: { id: string }) =>
         vi.waitUntil(() => leaders.at(-1)?.by === id && runs.at(-1)?.by === id, SOON);
-      // 0.4.0 starts first, because it would not find the schema that today's code creates in a new Postgres database.
       let old = await start(released);
       await works(old.cluster);
       for (const version of [today, released]) {
@@ -111,4 +110,4 @@ function declare(released: Version): void {
   );
 }
 
-await describeReleases('an upgrade and a rollback', declare, SINCE_0_4);
+await describeReleases('an upgrade and a rollback', declare);

@@ -2,7 +2,7 @@
 import type { Browser, Page } from 'playwright';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { blocksOf } from '../../support/io/docs.js';
-import { describeReleases, packageOf, SINCE_0_5, today, type Version } from '../versions/versions.js';
+import { describeReleases, packageOf, today, type Version } from '../versions/versions.js';
 import { browsers, openPageSite } from './site.js';
 
 /** A generous timeout, for a busy machine. */
@@ -48,48 +48,45 @@ async function deploy(browser: Browser, version: Version) {
   return { store, context, serve, visit };
 }
 
-await describeReleases(
-  'a store in a page',
-  (released) =>
-    describe.each(['chromium', 'firefox'] as const)('in %s', { timeout: 150_000 }, (name) => {
-      let browser: Browser;
-      beforeAll(async () => {
-        browser = await browsers[name]();
-      }, 90_000);
-      afterAll(() => browser?.close());
+await describeReleases('a store in a page', (released) =>
+  describe.each(['chromium', 'firefox'] as const)('in %s', { timeout: 150_000 }, (name) => {
+    let browser: Browser;
+    beforeAll(async () => {
+      browser = await browsers[name]();
+    }, 90_000);
+    afterAll(() => browser?.close());
 
-      test.each([
-        { gateway: today, errorMs: -48 * HOUR },
-        { gateway: released, errorMs: 5 * HOUR },
-      ])('syncs $errorMs ms off, with gateway $gateway.name', async ({ gateway, errorMs }) => {
-        const { store, context, serve, visit } = await deploy(browser, gateway);
-        const page = await context.newPage();
-        for (const version of [released, today]) {
-          await serve(version);
-          await visit(page, errorMs, false);
-          await page.evaluate(`store.set('${version.name}', 1); store.counter('n').increment(); store.flush()`);
-        }
-        await page.evaluate(`store.set('ttl', 1, { ttlMs: ${HOUR} }); store.flush()`);
-        store.set('server', 1, { ttlMs: HOUR });
-        await visit(page, errorMs);
-        await page.evaluate('store.whenReady()');
-        await page.evaluate(`visitor.errorMs = 0; store.set('corrected', 1, { ttlMs: ${HOUR}, acks: 1 })`);
-        const all = [['corrected', 'draft', 'released', 'server', 'today', 'ttl'], 2];
-        await expect.poll(() => [store.keys().sort(), store.counter('n').value], SOON).toEqual(all);
-        expect(await page.evaluate(`[store.keys().sort(), store.counter('n').value]`)).toEqual(all);
-        expect(await page.evaluate('cluster.health().reasons')).toEqual([]);
-      });
+    test.each([
+      { gateway: today, errorMs: -48 * HOUR },
+      { gateway: released, errorMs: 5 * HOUR },
+    ])('syncs $errorMs ms off, with gateway $gateway.name', async ({ gateway, errorMs }) => {
+      const { store, context, serve, visit } = await deploy(browser, gateway);
+      const page = await context.newPage();
+      for (const version of [released, today]) {
+        await serve(version);
+        await visit(page, errorMs, false);
+        await page.evaluate(`store.set('${version.name}', 1); store.counter('n').increment(); store.flush()`);
+      }
+      await page.evaluate(`store.set('ttl', 1, { ttlMs: ${HOUR} }); store.flush()`);
+      store.set('server', 1, { ttlMs: HOUR });
+      await visit(page, errorMs);
+      await page.evaluate('store.whenReady()');
+      await page.evaluate(`visitor.errorMs = 0; store.set('corrected', 1, { ttlMs: ${HOUR}, acks: 1 })`);
+      const all = [['corrected', 'draft', 'released', 'server', 'today', 'ttl'], 2];
+      await expect.poll(() => [store.keys().sort(), store.counter('n').value], SOON).toEqual(all);
+      expect(await page.evaluate(`[store.keys().sort(), store.counter('n').value]`)).toEqual(all);
+      expect(await page.evaluate('cluster.health().reasons')).toEqual([]);
+    });
 
-      test('the first of two tabs saves for both', async () => {
-        const { context, visit } = await deploy(browser, today);
-        const [first, second] = [await context.newPage(), await context.newPage()];
-        expect([await visit(first, 180_000), await visit(second, 180_000)]).toEqual([true, false]);
-        await second.evaluate(`store.set('second', 1)`);
-        await expect.poll(() => first.evaluate(`store.get('second')`), SOON).toBe(1);
-        await first.evaluate('store.close()');
-        expect(await visit(second, 180_000, false)).toBe(true);
-        expect(await second.evaluate(`store.get('second')`)).toBe(1);
-      });
-    }),
-  SINCE_0_5,
+    test('the first of two tabs saves for both', async () => {
+      const { context, visit } = await deploy(browser, today);
+      const [first, second] = [await context.newPage(), await context.newPage()];
+      expect([await visit(first, 180_000), await visit(second, 180_000)]).toEqual([true, false]);
+      await second.evaluate(`store.set('second', 1)`);
+      await expect.poll(() => first.evaluate(`store.get('second')`), SOON).toBe(1);
+      await first.evaluate('store.close()');
+      expect(await visit(second, 180_000, false)).toBe(true);
+      expect(await second.evaluate(`store.get('second')`)).toBe(1);
+    });
+  }),
 );
