@@ -5,6 +5,7 @@
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import WebSocket from 'ws';
+import { REVISION } from '../src/base/features.js';
 import { DEFAULT_LIMITS } from '../src/base/limits.js';
 import { uuidV7 } from '../src/cluster/uuid.js';
 import { msgpack } from '../src/codec/msgpack.js';
@@ -57,7 +58,7 @@ function leaf(): Promise<void> {
       if (!isBinary) {
         seen.open++;
         socket.send('isogossip 1 -');
-        socket.send(frame({ ...attach, proof: new Uint8Array() }));
+        socket.send(frame({ ...attach, proof: new Uint8Array(), extensions: { revision: REVISION } }));
         return;
       }
       const type = data[2];

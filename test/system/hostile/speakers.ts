@@ -3,6 +3,7 @@
  * order, recorded packets (unchanged or mutated) and other packets that the formats allow.
  */
 
+import { REVISION } from '../../../src/base/features.js';
 import { Hlc } from '../../../src/base/hlc.js';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
 import { resolveLogger } from '../../../src/base/logger.js';
@@ -324,8 +325,8 @@ export function page(scene: Scene, words: Words, dial: () => PageSocket): Speake
       ...{ id, incarnation: 0n, version: 0n, state: 'alive', dialect: 'native', bilingual: false, address: '' },
       ...{ tags: [], protocolVersion: 1, applicationVersion: '', metadata: {}, metadataBytes: 0 },
     } as MemberRecord;
-    const proof = new Uint8Array();
-    say({ type: 'attach', from: id, record, hidden: false, fingerprint: 0, members: 0, proof, ticket: TICKET });
+    const login = { proof: new Uint8Array(), ticket: TICKET, extensions: { revision: REVISION } };
+    say({ type: 'attach', from: id, record, hidden: false, fingerprint: 0, members: 0, ...login });
   };
   const say = (packet: NativePacket) => socket?.send(open.encode(packet, false) as Uint8Array<ArrayBuffer>);
   return {
