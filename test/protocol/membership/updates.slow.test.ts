@@ -66,10 +66,15 @@ test('compares tables during a storm, otherwise after gossip drains', () => {
     for (const row of core.members.natives()) core.updates.addRecord(row);
     const sizes: number[] = [];
     for (let nowMs = 1; nowMs < 10_000; nowMs += 10) {
-      const digests = core
-        .handle({ type: 'tick' }, nowMs)
-        .filter((effect) => effect.type === 'send' && effect.packet.type === 'digest');
-      for (const _ of digests) sizes.push(core.updates.size);
+      for (const effect of [...core.handle({ type: 'tick' }, nowMs)]) {
+        if (effect.type !== 'send') continue;
+        if (effect.packet.type === 'digest') sizes.push(core.updates.size);
+        if (effect.packet.type !== 'ping') continue;
+        // A member that does not respond becomes a suspect, which is another update.
+        const from = core.members.natives().find(({ address }) => address === effect.to[0])?.id as string;
+        const packet = { type: 'ack', seq: effect.packet.seq, from, news: [] } as const;
+        core.handle({ type: 'packet', packet, source: { reliable: false } }, nowMs);
+      }
       if (core.updates.size === 0 && sizes.length > 0) break;
     }
     return sizes;
