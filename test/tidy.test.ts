@@ -323,8 +323,6 @@ const MEMBER_CALLS: [file: string, calls: string, why: string][] = [
   ['adapters/socket.io/bus.node.ts', 'member', 'it has no host, and lists the servers again when one appears'],
   ['backend/discovery.ts', 'members member members member', 'it has no host, and repeats its checks at each renewal'],
   ['modules/channel/census.ts', 'arrivingServers members', 'adds to the hubs of the mesh; decides on a warning'],
-  ['modules/channel/leaf-connector.ts', 'member', "reads the leaf's own gateway"],
-  ['modules/channel/server-provider.ts', 'member', 'an address for operators'],
   ['modules/channel/shell.ts', 'members arrivingServers', 'the mesh follows events, and adds the rest when it leaves'],
   ['modules/election/go.ts', 'member members', 'the application gets the leader, and metadata may select candidates'],
   ['modules/group/group.ts', 'members member', 'the application gets the members'],

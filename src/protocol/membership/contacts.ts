@@ -10,14 +10,13 @@ import { tooOld } from '../../base/features.js';
 import type { MemberId } from '../../base/member-id.js';
 import { codecMismatch } from '../../base/metadata.js';
 import { OTHER, type Reason, SENDER_STARTING, WRONG_CLOCK } from '../../base/reasons.js';
-import { isTooOld } from '../../wire/native/hidden-tags.js';
 import type { Extensions, MemberRecord, NativePacket } from '../../wire/packet.js';
 import { sharesPart } from '../addresses.js';
 import type { Context, MemberLookup } from '../context.js';
 import type { Arrivals } from './arrivals.js';
 import type { IdConflicts } from './id-conflicts.js';
 import type { Members } from './members.js';
-import { type MemberRow, otherCluster, toRecord } from './row.js';
+import { isTooOld, type MemberRow, otherCluster, toRecord } from './row.js';
 
 /**
  * Called once. On success, `who` is the member at the address (possibly this one), or `undefined` for a Go peer.

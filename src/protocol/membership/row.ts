@@ -1,6 +1,8 @@
 /** One row of the member table. There may be tens of thousands, so rows are small and share their common fields. */
 
+import { OLDEST_REVISION } from '../../base/features.js';
 import { fnv1a } from '../../base/hash.js';
+import type { Limits } from '../../base/limits.js';
 import type { MemberId } from '../../base/member-id.js';
 import { type Metadata, NO_METADATA } from '../../base/metadata.js';
 import type { ClusterName, Dialect, MemberRecord, MemberState, MemberUpdate } from '../../wire/packet.js';
@@ -31,6 +33,12 @@ export function otherCluster(ours: Pick<MemberRecord, 'cluster' | 'dialect'>, th
 /** Whether a member is a full member of this library: no leaf, no Go peer, and not unknown. */
 export function isNativeServer(row: Pick<MemberRecord, 'dialect' | 'via'> | undefined): boolean {
   return row?.dialect === 'native' && !row.via;
+}
+
+/** Whether a full member runs a release before 0.9.0. One whose tags leave no room for its revision shows 2. */
+export function isTooOld({ revision = 0, tags }: Pick<MemberRecord, 'revision' | 'tags'>, limits: Limits): boolean {
+  const HIDDEN_MAX = 6;
+  return revision < OLDEST_REVISION && !(revision === 2 && tags.length + HIDDEN_MAX > limits.tagsMax);
 }
 
 /** The fields that many members have in common. Rows with equal traits share one object. */
