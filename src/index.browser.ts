@@ -7,9 +7,6 @@ import type { ClusterOptions } from './cluster/options.js';
 export * from './public-api.js';
 
 /** Starts a leaf, a member that connects through a gateway. `rememberPeers` names an IndexedDB database. */
-export function createCluster(options: WithPartialLogger<ClusterOptions>): Promise<Cluster>;
-/** The same, for options of the type `ClusterOptions`. */
-export function createCluster(options: ClusterOptions): Promise<Cluster>;
 export function createCluster(options: WithPartialLogger<ClusterOptions>): Promise<Cluster> {
   return createLeaf(options as ClusterOptions, async (name) =>
     (await import('./cluster/peers/peer-database.js')).peerDatabase(name),

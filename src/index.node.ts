@@ -13,9 +13,6 @@ export * from './public-api.js';
 provideAsyncResource(AsyncResource);
 
 /** Starts a member. `rememberPeers` names a file. */
-export function createCluster(options: WithPartialLogger<ClusterOptions>): Promise<Cluster>;
-/** The same, for options of the type `ClusterOptions`. */
-export function createCluster(options: ClusterOptions): Promise<Cluster>;
 export function createCluster(options: WithPartialLogger<ClusterOptions>): Promise<Cluster> {
   return createMember(options as ClusterOptions, (path) => {
     checkPath('option rememberPeers', path);

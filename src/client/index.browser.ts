@@ -4,9 +4,6 @@ import { type Client, type ClientOptions, createClient } from './client.js';
 export * from './exports.js';
 
 /** Creates a client. It connects at its first call. @throws GossipError `ERR_OPTION`, `ERR_ADDRESS` */
-export function connect(options: ClientOptions | string): Client;
-/** The same, for options of the type `ClientOptions`. */
-export function connect(options: ClientOptions): Client;
 export function connect(options: ClientOptions | string): Client {
   return createClient(options, () => globalThis.WebSocket);
 }

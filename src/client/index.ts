@@ -25,9 +25,6 @@ export * from './exports.js';
  * await room.publish(chat, { text: 'hello' });
  * ```
  */
-export function connect(options: ClientOptions | string): Client;
-/** The same, for options of the type `ClientOptions`. */
-export function connect(options: ClientOptions): Client;
 export function connect(options: ClientOptions | string): Client {
   return createClient(options, platformWebSocket);
 }

@@ -62,9 +62,8 @@ export interface ChannelAccess {
  * everything. Any other result except a {@link ChannelAccess} denies. So does an exception, but the
  * browser treats that as temporary.
  */
-// biome-ignore lint/suspicious/noExplicitAny: callers written for 0.2.0 pass a user without a signal
-export type AuthorizeChannel<Login = unknown> = <From extends ConnectedUser = any>(
-  from: NoInfer<From> & Login,
+export type AuthorizeChannel<Login = unknown> = (
+  from: ConnectedUser & Login,
   channel: string,
 ) => ChannelAccess | boolean | undefined | Promise<ChannelAccess | boolean | undefined>;
 
