@@ -3,7 +3,7 @@ import { HEAD_BYTES } from './call-window.js';
 
 /** The most that a member's frame needs beside its payload, for header, ids, tag and cipher. */
 export const MEMBER_FRAME_HEAD_BYTES = 2048;
-/** The least that a browser's frame needs beside its payload. Browsers up to 0.8.0 check only their payloads. */
+/** The least that a browser's frame needs beside its payload. */
 export const LEAF_HEAD_BYTES_MIN = 44;
 export const CLIENT_HEAD_BYTES_MIN = 6;
 /** A browser's burst, in seconds at its full rate. A payload must fit one burst. */
@@ -27,7 +27,7 @@ export function frameTooLarge(what: string, bytes: number, option = 'frameBytesM
 
 /**
  * Describes a payload above the limit.
- * @param option - the one that sets `bytesMax`. Gateways up to 0.8.0 do not name it.
+ * @param option - the one that sets `bytesMax`.
  */
 export function payloadTooLarge(what: string, bytes: number, bytesMax: number, option?: string): string {
   const [name, hint] = describe(option);

@@ -24,7 +24,7 @@ export type JournalEntry = { readonly atMs: number } & (
       readonly of: string;
       readonly leader: string | null;
       readonly token: number | null;
-      /** This member recovers the quorum, for this reason. Version 0.2.0 shows the entry as a lost leader. */
+      /** This member recovers the quorum, for this reason. */
       readonly recovery?: string;
     }
 );

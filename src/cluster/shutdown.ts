@@ -88,7 +88,7 @@ export interface LeaveSteps {
   stepDown?(): Work;
   /**
    * Set by stores, rings, channels, streams and Go elections. `stepDown` waits for the callbacks of newer locks only
-   * if such a part lies between them. Programs written for 0.5.0 rely on both cases: a callback may save with an older
+   * if such a part lies between them. Programs rely on both cases: a callback may save with an older
    * election's token, or await its lease's signal.
    */
   readonly isBarrier?: boolean;

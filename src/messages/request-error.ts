@@ -64,7 +64,7 @@ export function encodeFailure(error: GossipError, env: WireEnv): Uint8Array | un
   }
 }
 
-/** Reads the payload of a failed response. @returns `undefined` if it has no reason, as from older members. */
+/** Reads the payload of a failed response. @returns `undefined` if it has no reason. */
 export function readFailure(payload: Uint8Array | undefined, env: WireEnv): GossipError | undefined {
   if (!payload?.length || payload.length > REASON_BYTES_MAX) return undefined;
   try {

@@ -64,7 +64,7 @@ export type Input =
   | { type: 'leave' }
   /** Only leaves have a `ref`: their gateway confirms a broadcast. */
   | ({ type: 'broadcast'; tag: string; reliable: boolean; ref?: number } & Outgoing)
-  /** `reliable: undefined` uses a stream if the receiver supports one, and best effort otherwise. */
+  /** `reliable: undefined` uses a stream, except toward a Go peer or on a path that carries only UDP. */
   | ({ type: 'send'; to: MemberId; reliable: boolean | undefined; ref: number } & Outgoing)
   /** `isCancellable`: if it ends without a response, a full member tells the receiver. */
   | ({

@@ -31,10 +31,7 @@ export function recordBytes(record: MemberRecord): number {
   const { cluster, compressor, revision = 0, storeless, tcpOnly } = record;
   let bytes = 52 + (record.via ? 16 : 0) + (cluster ? 20 + cluster.name.length * 3 : 0);
   bytes +=
-    (compressor ? 23 + compressor.length * 3 : 0) +
-    (revision > 2 ? 42 : revision && 13) +
-    (tcpOnly ? 19 : 0) +
-    (storeless ? 20 : 0);
+    (compressor ? 23 + compressor.length * 3 : 0) + (revision > 2 ? 29 : 0) + (tcpOnly ? 19 : 0) + (storeless ? 20 : 0);
   for (const text of [record.address, record.applicationVersion, ...record.tags]) bytes += text.length * 3 + 2;
   return record.metadata ? bytes + record.metadataBytes : bytes;
 }

@@ -18,10 +18,7 @@ export const PRESENCE_BYTES_MAX = 1024;
 /** How long presence outlives a broken connection. Source: guess; several reconnect attempts. */
 export const LINGER_MS = 10_000;
 
-/**
- * A message of this type stands for one that cannot be delivered. Subscribers emit `gap`; those of 0.2.0 servers ignore
- * it.
- */
+/** A message of this type stands for one that cannot be delivered. Subscribers emit `gap`. */
 export const GAP_TYPE: (typeof TYPES)['channelFrame']['type'] = 121;
 
 /**

@@ -349,7 +349,7 @@ export class Subscriptions {
   }
 
   #ready(entry: Entry, packet: Extract<ToClient, { kind: 'ready' }>): void {
-    const { position, changes, hasPresence, reads = true, hasSnapshot = false } = packet;
+    const { position, changes, hasPresence, reads, hasSnapshot } = packet;
     const { state } = entry;
     const requested = entry.call?.packet;
     if (requested?.kind !== 'subscribe') return;

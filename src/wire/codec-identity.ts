@@ -13,7 +13,7 @@ export class OtherCodecError extends GossipError {}
  * are compatible when their fingerprints are equal. 0: the codec cannot encode the sample.
  */
 export function codecFingerprint(env: WireEnv): number {
-  // Changing the sample would make codecs look different from those of released members.
+  // Changing the sample would make codecs look different from those of running members.
   const sample = { s: 'é', a: [7, -300, 1.5, 2n ** 60n, null, true, Uint8Array.of(255), new Date(1)] };
   try {
     return encodeValue(sample, env).reduce((hash, byte) => Math.imul(hash ^ byte, 0x01000193), 0x811c9dc5) >>> 0;
@@ -28,7 +28,7 @@ export function isOwnFingerprint(fingerprint: number, env: WireEnv): boolean {
 }
 
 /**
- * An encoded empty map, which a handshake carries in place of no metadata. A peer of any version with
+ * An encoded empty map, which a handshake carries in place of no metadata. A peer with
  * another codec fails to decode it. Empty if the codec does not support maps.
  */
 export function encodeEmptyMap(env: WireEnv): Uint8Array {

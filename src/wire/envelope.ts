@@ -42,7 +42,7 @@ export function compressFrame(frame: Uint8Array<ArrayBuffer>, compressor: Compre
   return envelope.length < frame.length ? envelope : frame;
 }
 
-/** The address in the hello of a browser that has this compressor. Gateways up to 0.4.0 do not read it. */
+/** The address in the hello of a browser that has this compressor. */
 export function compressionOffer({ name }: Compressor): string {
   return `-#${encodeURI(name)}`;
 }

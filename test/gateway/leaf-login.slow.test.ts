@@ -176,7 +176,7 @@ test.each([
   [100, ['ben'], 2],
   [100, ['guest', 'ben'], 3],
   [20_000, ['ben'], 3],
-])("a login outlasts an older gateway's claim after %i ms: %j", async (delayMs, users, connections) => {
+])("a login outlasts the former gateway's claim after %i ms: %j", async (delayMs, users, connections) => {
   const { w, leaf, route, logIn } = await start();
   const core = w.servers[0].cluster.shell.core as Core;
   const stale = toRecord(core.members.get(leaf.id) as MemberRow, true);
@@ -187,6 +187,30 @@ test.each([
   core.schedule(0, () => core.members.merge({ ...stale, incarnation: time, version: time }, w.servers[0].cluster.id));
   await w.h.clock.advance(3000);
   expect([route.connections, w.servers[0].cluster.member(leaf.id)?.user]).toEqual([connections, 'ben']);
+});
+
+test('metadata that reaches the former gateway late keeps a login', async () => {
+  const { w, leaf, route, logIn } = await start();
+  for (const { cluster } of w.servers) {
+    const { transport } = cluster.shell.options;
+    const send = transport.send.bind(transport);
+    vi.spyOn(transport, 'send').mockImplementation((to, frame, options) => {
+      const copy = frame.slice();
+      return new Promise((resolve) => w.h.clock.schedule(200, () => resolve(send(to, copy, options))));
+    });
+  }
+  const former = route.socket;
+  const late = vi.spyOn(former.peer as PairSocket, 'send').mockImplementation((data) => {
+    const copy = data.slice();
+    w.h.clock.schedule(100, () => former.tell('message', { data: (copy as Uint8Array).buffer }));
+  });
+  vi.spyOn(former.peer as PairSocket, 'close').mockImplementation(() => {});
+  leaf.setMetadata({ typing: true });
+  await w.h.until(() => late.mock.calls.length > 0, 1000);
+  route.to = 1;
+  await w.wait(logIn('ben'));
+  await w.h.clock.advance(5000);
+  expect([route.connections, w.servers[0].cluster.member(leaf.id)?.user]).toEqual([2, 'ben']);
 });
 
 test('a quick second login is not refuted for the first', async () => {

@@ -55,8 +55,8 @@ const FROM_GATEWAY: [ToClient, string][] = [
   [{ kind: 'failed', call, failure: { cause: 'custom', code: 'RUDE', message: '' } }, '32010502045255444500'],
   [{ kind: 'select', subscription: 200 }, '33c801'],
   [
-    { kind: 'ready', call, position, hasPresence: true, changes },
-    '340105ac02808010070102026b31036164610103010203026b32047a6fc3ab00',
+    { kind: 'ready', call, position, hasPresence: true, changes, reads: true, hasSnapshot: false, hasState: true },
+    '340105ac02808010070102026b31036164610103010203026b32047a6fc3ab00010001',
   ],
   [
     { kind: 'message', type: 'chat', sender: 's', seq: 3, user: 'ada', payload },
@@ -71,8 +71,8 @@ const FROM_GATEWAY: [ToClient, string][] = [
   ],
   [{ kind: 'position', position }, '3901ac0280801007'],
   [{ kind: 'position', position: undefined }, '3900'],
-  [{ kind: 'move', lastRequest: call }, '3a0105'],
-  [{ kind: 'refused', reason: 'no' }, '3b026e6f'],
+  [{ kind: 'move', lastRequest: call, isRenewal: true, hasSuccessor: false }, '3a01050100'],
+  [{ kind: 'refused', reason: 'no', code: 2 }, '3b026e6f02'],
 ];
 
 const bytesOf = (hex: string) => new Uint8Array(Buffer.from(hex, 'hex'));

@@ -1,7 +1,7 @@
 /**
- * Decodes a full member's frames, whichever built-in compressor made them. Go peers and released
- * members compress without knowing whether the receiver has the same compressor. The built-in
- * compressors are loaded when the first such frame arrives, so most members never load them.
+ * Decodes a full member's frames, whichever built-in compressor made them. Go peers compress
+ * without knowing whether the receiver has the same compressor. The built-in compressors are
+ * loaded when the first such frame arrives, so most members never load them.
  */
 
 import { GossipError } from '../../base/errors.js';

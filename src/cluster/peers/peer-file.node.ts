@@ -52,7 +52,7 @@ export function peerFile(path: string): PeerMemory {
         // With `wx`, no link can lead to another file.
         const file = await open(beside, 'wx');
         try {
-          // Older versions recognize the file by these exact first bytes.
+          // A damaged file is recognized as ours by its first key.
           await file.writeFile(`{"${KEY}":${VERSION},"addresses":${JSON.stringify(addresses, undefined, 1)}}\n`);
           // The file keeps its owner, if this process may set it.
           await stat(path)

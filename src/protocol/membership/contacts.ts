@@ -54,9 +54,8 @@ interface Joiner {
 export interface JoinConfig {
   /** Returns why an application version may not join, or `undefined` if it may. Must be pure. */
   refuseVersion: (applicationVersion: string) => string | undefined;
-  /** The codec and the compressor, whose names go into the join reply. */
+  /** The codec, whose name goes into the join reply. */
   codec?: { readonly name: string };
-  compressor?: { readonly name: string } | undefined;
 }
 
 interface ContactContext extends Context {
@@ -273,7 +272,7 @@ export class Contacts {
         verify,
         // A joiner with another codec could not decode the reply if it had metadata.
         record: toRecord(this.context.self, !isUnread(record)),
-        // The first release cannot read its refusal with extensions.
+        // A joiner that cannot read extensions must still be able to read its refusal.
         extensions: extensions && {
           time: hlc.physical(nowMs),
           ...(!reason && followed > record.incarnation && { followed }),
@@ -344,9 +343,9 @@ export class Contacts {
     return row;
   }
 
-  #formats(): Pick<Extensions, 'codec' | 'compressor' | 'codecFormat'> {
-    const { codec, compressor } = this.context.config;
-    return codec ? { codec: codec.name, compressor: compressor?.name ?? '', codecFormat: true } : {};
+  #formats(): Pick<Extensions, 'codec' | 'codecFormat'> {
+    const { codec } = this.context.config;
+    return codec ? { codec: codec.name, codecFormat: true } : {};
   }
 
   /** Returns why we could not decode the data of the member that replied to our join, or `undefined`. */
@@ -425,7 +424,7 @@ export class Contacts {
   viewArrived(from: MemberId): boolean {
     const ended = [...this.#joins.values()].filter(({ accepted }) => accepted === from);
     for (const join of ended) {
-      // Not with the reply, where it would raise our cutoff for broadcasts above the ids of older versions.
+      // Not with the reply, where it would raise our cutoff for broadcasts above the ids of those that do not follow it.
       if (join.followed) this.context.learn(join.followed);
       this.context.arrivals.afterAll(() => this.#finish(join));
     }

@@ -38,7 +38,7 @@ export interface ConnectionHub {
 
 /**
  * The key under which a connection is shared: the same URL and the same subprotocols.
- * @param afterMs - a Unix time. An older connection may have other cookies. A leader of 0.3.0 opens one for each value.
+ * @param afterMs - a Unix time. An older connection may have other cookies.
  */
 export const targetOf = (url: string, protocols: string[], afterMs?: number): string =>
   JSON.stringify(afterMs ? [url, protocols, afterMs] : [url, protocols]);

@@ -1,9 +1,8 @@
 /**
- * The record in a leaf's attach packet. Released gateways reject extensions there, and ignore the
- * leaf's address. So the address field carries the fingerprint and the name of the leaf's codec.
- * It also marks the leaf as one of revision 2: a released gateway would show that tag to `authorize`.
+ * The record in a leaf's attach packet. A leaf has no address, so that field carries the fingerprint and the name of its
+ * codec. A gateway can then report another codec even if it cannot decode the metadata.
  */
-import { codecFingerprint, guessOtherCodec, isOwnFingerprint } from '../codec-identity.js';
+import { codecFingerprint, isOwnFingerprint } from '../codec-identity.js';
 import type { MemberRecord } from '../packet.js';
 import type { Field } from './fields.js';
 import { ownRecord, readRecord } from './packet-codec.js';
@@ -29,11 +28,10 @@ export const attachRecord: Field<MemberRecord> = {
       const isOurs = name === env.codec.name.slice(0, NAME_MAX) || isOwnFingerprint(Number(fingerprint), env);
       return isOurs ? undefined : name;
     };
-    const record = readRecord(r, env, (unread, metadata, error) => {
-      unread.otherCodec = guessOtherCodec(metadata, env);
-      if ((namedCodec(unread) ?? unread.otherCodec) === undefined) throw error;
+    const record = readRecord(r, env, (unread, _, error) => {
+      if (namedCodec(unread) === undefined) throw error;
     });
-    const otherCodec = namedCodec(record) ?? record.otherCodec;
+    const otherCodec = namedCodec(record);
     const revision = record.address.startsWith('codec ') ? 2 : undefined;
     return { ...record, address: '', revision, ...(otherCodec !== undefined && { otherCodec }) };
   },

@@ -47,7 +47,7 @@ export function checkType(type: number): number {
   throw new GossipError('ERR_PACKET', `invalid message type ${type}`);
 }
 
-/** A field that a later version has appended to its packet. */
+/** A field at the end of its packet, which takes no bytes if it is absent. */
 export function appended<T>(field: Field<T>): Field<T | undefined> {
   return {
     write: (w, value, env) => value !== undefined && field.write(w, value, env),

@@ -147,8 +147,8 @@ export const ownRecord: Field<MemberRecord> = {
 type Known = [keyof Extensions, Field<unknown>][];
 
 /**
- * Named values, valid only as the last field. An empty set takes no bytes, so versions that predate extensions can read
- * the packet. The reader skips unknown names, and any bytes that a later version has appended to a known value.
+ * Named values, valid only as the last field. An empty set takes no bytes. The reader skips unknown names,
+ * and any bytes that a later version has appended to a known value.
  */
 export function extensionsOf(fields: Partial<Fields<Required<Extensions>>>): Field<Extensions | undefined> {
   const known = new Map(Object.entries(fields) as Known);
