@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames b8370250bfffe6e5, told ecd282b4, counters 14128e94"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames a63486825f4b0c8e, told ecd282b4, counters 14128e94"`);
 });
 
 test('Go peers among members', () => {
@@ -63,7 +63,7 @@ test('Go peers among members', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames ad2b681c19f15e2e, told 1e8ea911, counters 7b800e49"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames ab03cb16ed5e84f3, told 1e8ea911, counters 7b800e49"`);
 });
 
 test('leaves whose gateway dies', () => {
@@ -75,5 +75,5 @@ test('leaves whose gateway dies', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 75392d9af3bd341d, told 8ae86978, counters 83159730"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames b741b73d683d7117, told 8ae86978, counters 83159730"`);
 });
