@@ -1,13 +1,11 @@
 /** Clients and channels of leaves at the gateways of other versions. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { CLIENT_REVISION } from '../../../src/base/features.js';
-import { Clients } from '../../../src/gateway/clients/clients.js';
+import { OLDEST_CLIENT_REVISION } from '../../../src/base/features.js';
 import type { GatewayOptions } from '../../../src/gateway/gateway.js';
 import type { Cluster } from '../../../src/index.js';
 import { Calls } from '../../../src/subscriptions/calls.js';
 import { bothWays, describeReleases, today, type Version } from './versions.js';
 
-const RELEASED_REVISION = 5;
 const SOON = { timeout: 10_000 };
 
 function typesOf(version: Version) {
@@ -89,23 +87,18 @@ await describeReleases('clients and gateways of both versions', (released) => {
     }
   });
 
-  test.each([...bothWays(released), [today, today]])(
-    "today's code learns the revision between a $name browser and its gateway (%#)",
-    async (ofBrowser, ofGateway) => {
-      const [lines, sessions] = [vi.spyOn(Calls.prototype, 'begin'), vi.spyOn(Clients.prototype, 'add')];
-      onTestFinished(() => void vi.restoreAllMocks());
-      const { url } = await startServer(ofGateway);
-      const transport = ofBrowser['./transport/websocket'].webSocketTransport({ gateways: [url], ticket: 'ada' });
-      const leaf = await ofBrowser['.'].createCluster({ transport });
-      onTestFinished(() => leaf.close());
-      await ofBrowser['./channels'].createChannels(leaf).subscribe('room');
-      await startClient(ofBrowser, [url], 'ben').subscribe('room');
-      const learned = [...lines.mock.calls, ...sessions.mock.calls].map((args) => Object(args.at(-1)).revision);
-      expect(learned).toEqual(
-        ofBrowser === ofGateway ? Array(4).fill(CLIENT_REVISION) : [RELEASED_REVISION, RELEASED_REVISION],
-      );
-    },
-  );
+  test('a released gateway announces the oldest admitted revision', async () => {
+    const begin = vi.spyOn(Calls.prototype, 'begin');
+    onTestFinished(() => begin.mockRestore());
+    const { url } = await startServer(released);
+    const transport = today['./transport/websocket'].webSocketTransport({ gateways: [url], ticket: 'ada' });
+    const leaf = await today['.'].createCluster({ transport });
+    onTestFinished(() => leaf.close());
+    await today['./channels'].createChannels(leaf).subscribe('room');
+    await startClient(today, [url], 'ben').subscribe('room');
+    const learned = begin.mock.calls.map((args) => Object(args.at(-1)).revision);
+    expect(learned).toEqual([OLDEST_CLIENT_REVISION, OLDEST_CLIENT_REVISION]);
+  });
 
   test.each(bothWays(released))('clients move from a $name gateway without a gap', async (first, second) => {
     const leaving = await startServer(first);

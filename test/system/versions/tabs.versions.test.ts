@@ -1,8 +1,7 @@
 /** Sleeping tabs and their gateways, where some are of the release. No mix loses a message silently that it can detect. */
 import { describe, expect, test } from 'vitest';
-import { code } from '../../support/cluster-harness.js';
 import { note, outcomeOf, tabWorld } from '../../support/tab-world.js';
-import { describeReleases, today } from './versions.js';
+import { bothWays, describeReleases } from './versions.js';
 
 await describeReleases('a sleeping tab', (released) => {
   const old = { browser: released };
@@ -37,22 +36,14 @@ await describeReleases('a sleeping tab', (released) => {
     });
   });
 
-  test('of the release is refused a message that members would drop', async () => {
-    const { w, b, tab } = await tabWorld(old);
+  test.each(bothWays(released))('of $name waits for the time of the other gateway', async (browser, gateway) => {
+    const { w, b, tab } = await tabWorld({ first: gateway, second: gateway, browser });
     tab.device.silence();
     await tab.device.sleep(180_000);
     const sent = outcomeOf(tab.cluster.broadcast(note, 'awake'));
     await w.run(15_000);
-    expect([sent.value, b.notes]).toEqual([code('ERR_UNREACHABLE'), []]);
-  });
-
-  test('of today waits for the time of an old gateway', async () => {
-    const { w, b, tab } = await tabWorld({ first: released, second: released, browser: today });
-    tab.device.silence();
-    await tab.device.sleep(180_000);
-    const sent = outcomeOf(tab.cluster.broadcast(note, 'awake'));
-    await w.run(15_000);
-    expect([sent.value, b.notes, tab.reports]).toEqual(['done', ['awake'], ['gap', 'missedMs']]);
+    // Nothing was sent to the tab, so it has missed nothing.
+    expect([sent.value, b.notes, tab.reports]).toEqual(['done', ['awake'], []]);
   });
 
   test('of the release reports no loss for an inbox that overflowed', async () => {
