@@ -76,9 +76,10 @@ function eventOf(checker, signature, name) {
     if (parameter) return { payload: checker.getTypeAtLocation(parameter) };
     return { payload: checker.getUndefinedType(), node: signature.declaration };
   }
-  // on<K extends Union['type']>
-  if (ts.isIndexedAccessTypeNode(constraint)) {
-    const { types } = checker.getTypeAtLocation(constraint.objectType);
+  // on<K extends Union['type']>, or on<K extends 'a' | 'b'> with a payload of Extract<Union, { type: K }>
+  if (ts.isIndexedAccessTypeNode(constraint) || ts.isUnionTypeNode(constraint)) {
+    const union = constraint.objectType ?? signature.declaration.parameters[1].type.parameters[0].type.typeArguments[0];
+    const { types } = checker.getTypeAtLocation(union);
     return { payload: types.find((one) => checker.getTypeOfSymbol(one.getProperty('type')).value === name) };
   }
   // on<K extends keyof Events>

@@ -64,7 +64,7 @@ function* callsOf({ checker, entries }) {
         .getTypeOfSymbol(symbol)
         .getCallSignatures()
         .flatMap(({ parameters }) => parameters)
-        .filter(({ valueDeclaration }) => /options|criteria|^\{/i.test(valueDeclaration.getText()))
+        .filter(({ valueDeclaration }) => /options|criteria|GatewayInput|^\{/i.test(valueDeclaration.getText()))
         .sort((a, b) => size(b) - size(a));
       const fieldsIn = (parameter) => fieldsOf(checker, checker.getTypeOfSymbol(parameter).getNonNullableType());
       const fields = options ? fieldsIn(options) : [];
