@@ -348,7 +348,8 @@ test('an impossible watermark does not affect recent writes', () => {
   const young = { ...cellOf('young'), time: timeAt(nowMs - 1000) };
   hear(one, [young], nowMs);
   expect(one.table.size).toBe(2);
-  const differs = { ...has, r: [1, 2], p: [1] };
+  // The peer has seen neither write, so only its watermark speaks against them.
+  const differs = { ...has, r: [1, 2], s: [0, 0], e: [[], []], p: [1] };
   const [pull] = asks(one.handle({ type: 'answered', from: 'x', message: differs, ref: ask.ref }, nowMs)) as [Ask];
   const nothing = { ...encodeEntries('s', []), d: 1, x: [0, 1] };
   one.handle({ type: 'answered', from: 'x', message: nothing, ref: pull.ref }, nowMs + 1);
