@@ -104,7 +104,8 @@ test('a new quorum needs all voters, then only majorities', () => {
   };
   const replica = new Replica(options, 0);
   replica.handle({ type: 'tick' }, 0);
-  for (const from of ['b#1', 'c#1']) hear(replica, { type: 'vote-reply', from, term: 1, pre: true, granted: true }, 1);
+  for (const from of ['b#1', 'c#1'])
+    hear(replica, { type: 'vote-reply', from, term: 1, pre: true, granted: true, wallMs: 5001 }, 1);
   // The wall's clock, so that no former token is greater.
   expect(replica.term).toBe(5_001_000);
   const vote = { type: 'vote-reply', term: 5_001_000, pre: false, granted: true };

@@ -104,8 +104,7 @@ each('a resume delivers nothing from before the join', 20, (seed) => {
   const { world, home, other, resident } = setUp(seed);
   // The resident has each message before the visitor enters. The next test has a silent server.
   world.latency = () => world.random.unit() * 8;
-  for (const { hub } of world.serving)
-    for (const { peer } of hub.mesh.links.values()) Object.assign(peer.version, { takesDirect: false });
+  world.hasDirect = false;
   for (const publisher of [home, other]) {
     world.advance(3000);
     publisher.publish('room');

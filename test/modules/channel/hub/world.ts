@@ -23,6 +23,8 @@ export interface Sent {
 }
 
 export class World {
+  /** Whether hubs reach each other with direct packets. */
+  hasDirect = true;
   readonly random: Random;
   readonly servers: Server[] = [];
   readonly browsers: Browser[] = [];
@@ -151,7 +153,7 @@ export class Server {
       random: () => random.uint32() || 1,
       send: (to, frame) => this.#send(named(to), frame),
       direct: {
-        reaches: () => true,
+        reaches: () => world.hasDirect,
         send: (ids, packet) => {
           for (const id of ids) this.#sendDirect(named(id), packet);
         },
