@@ -8,9 +8,10 @@ export const withSlashes = (path: string): string => path.replaceAll(sep, '/');
 
 export const ROOT = withSlashes(fileURLToPath(new URL('../../../', import.meta.url)));
 
-/** README, CONTRIBUTING, SECURITY, and every page of docs/, examples/ and bench/, but for the generated reference of the API. */
+/** README, CHANGELOG, CONTRIBUTING, SECURITY, and every page of docs/, examples/ and bench/, but for the generated reference of the API. */
 export const pages: readonly string[] = [
   'README.md',
+  'CHANGELOG.md',
   'CONTRIBUTING.md',
   'SECURITY.md',
   ...['docs', 'examples', 'bench'].flatMap((folder) =>

@@ -172,10 +172,8 @@ describe('user pages', () => {
 });
 
 describe('references', () => {
-  const linking = [...pages, 'CHANGELOG.md'];
-
   test('each link to a file leads to one', () => {
-    const broken = linking.flatMap((page) =>
+    const broken = pages.flatMap((page) =>
       [...textOf(page).matchAll(/\]\((?!https?:|#)([^)#\s]+)[^)]*\)/g)]
         .map(([, path]) => path as string)
         .filter((path) => !existsSync(normalize(join(ROOT, dirname(page), path))) && !path.startsWith('api/'))
@@ -194,7 +192,7 @@ describe('references', () => {
           .replace(/[^\p{L}\p{N}_ -]/gu, '')
           .replaceAll(' ', '-'),
       );
-    const links = linking.flatMap((page) =>
+    const links = pages.flatMap((page) =>
       [...textOf(page).matchAll(/\]\((?!https?:)([^)#\s]*)#([^)\s]+)\)/g)].map(([, path, anchor = '']) => ({
         page,
         to: path ? normalize(join(dirname(page), path)) : page,
