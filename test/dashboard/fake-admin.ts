@@ -28,6 +28,7 @@ export function statusOf({ id, address, version }: MemberInfo, total: number): M
     address,
     version,
     health: { status: 'connected', ready: true, reasons: [] },
+    gauges: { overdueSchedules: 0, unsavedWrites: 0, stateFollowers: 0 },
     counters: {
       messagesSent: total,
       broadcastsSent: 2 * total,

@@ -50,6 +50,8 @@ function facts({
     ...{ allowsChanges: true, gateway: null, quorums: [], stores: [], doubts: [], unreachableJoiners: [], heard: [] },
     health: { status: 'connected', ready: true, reasons: [] },
     counters: {} as Report['counters'],
+    gauges: { overdueSchedules: 0, unsavedWrites: 0, stateFollowers: 0 },
+    hasBackend: false,
     reasons: reports[id]?.health?.reasons.map(reasonOf) ?? [],
     ...reports[id],
   });

@@ -27,11 +27,9 @@ async function run(link: Link, { count = 1, pads = true } = {}) {
     });
   const targets = Array.from({ length: count }, (_, n) => ({ id: `m${n}`, hello }));
   let verdicts: string[] | undefined;
-  void testLargePackets(targets, { timeoutMs, bytes: LARGE_BYTES, downloads: true, clock: PLATFORM_CLOCK }).then(
-    (tests) => {
-      verdicts = tests.map(({ upload, download }) => `${upload} ${download}`);
-    },
-  );
+  void testLargePackets(targets, { timeoutMs, bytes: LARGE_BYTES, clock: PLATFORM_CLOCK }).then((tests) => {
+    verdicts = tests.map(({ upload, download }) => `${upload} ${download}`);
+  });
   await vi.advanceTimersByTimeAsync(TOTAL_TIMEOUTS * timeoutMs);
   return verdicts;
 }

@@ -33,7 +33,7 @@ function restarted(): Replica {
   return new Replica({ ...options, saved }, 0);
 }
 
-const DEFAULTS = { from: 'b#1', to: 'a#1', leaseMs: 1000, wallMs: 0 };
+const DEFAULTS: object = { from: 'b#1', to: 'a#1', leaseMs: 1000, wallMs: 0 };
 const hear = (replica: Replica, message: object, atMs: number) =>
   replica
     .handle({ type: 'message', message: { ...DEFAULTS, ...message } as QuorumMessage }, atMs)

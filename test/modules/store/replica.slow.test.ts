@@ -281,7 +281,7 @@ test('writers known only to peers hold back the watermark', () => {
       const has = new Has([['a'.repeat(16), 5]]);
       for (let n = 0; n < all.length; n++) has.set(hex(n), 5);
       for (let n = 0; n < named; n++) has.set(hex(1000 + i * 100 + n), 5);
-      one.vectors.onVersions(member, { writer: hex(i), has, sees: true, floor: 0, believed: 0 });
+      one.vectors.onVersions(member, { writer: hex(i), has, floor: 0, believed: 0 });
     }
     one.vectors.synced(new Map(all.map((_, n) => [hex(n), 5])));
     looks = 0;

@@ -10,7 +10,6 @@ test('collects nothing until every member has reported', () => {
       ['a1', 40],
       ['b1', 50],
     ]),
-    sees: true,
     believed: 0,
     floor: 0,
   });
