@@ -51,10 +51,10 @@ test('reports each later head from before the join', 1, (seed) => {
   expect(ids.map((id) => learn(sender, id))).toEqual([0, 0, 1, 1, 2, 2]);
 });
 
-test('ignores a sender that was present since the join', 1, (seed) => {
+test('reports a sender that was present since the join', 1, (seed) => {
   const { sim, early: sender, learn, skippedId } = start(seed, {}, true);
   sim.run(7000);
-  expect(learn(sender, skippedId)).toBe(0);
+  expect(learn(sender, skippedId)).toBe(1);
 });
 
 // If the gateway is the one that joins, it gets a second table.
