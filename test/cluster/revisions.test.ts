@@ -2,13 +2,14 @@
 import { expect, test } from 'vitest';
 import { OLDEST_REVISION, REVISION } from '../../src/base/features.js';
 import type { Cluster } from '../../src/index.js';
+import type { MemberRow } from '../../src/protocol/membership/row.js';
 import { gossipV1 } from '../../src/v1.js';
 import { Harness, recorder } from '../support/cluster-harness.js';
 import { MemoryGoPeer } from '../support/memory-go-peer.js';
 
 /** Makes a member that has not joined announce another revision. */
 function announcing(revision: number | undefined, member: Cluster): Cluster {
-  const { self } = member.shell.core.members;
+  const self = member.shell.core.members.self as MemberRow;
   self.traits = { ...self.traits, revision };
   return member;
 }
