@@ -175,7 +175,7 @@ export const CORE_METRICS = {
   'backend.callMs': count('ms', 'Total milliseconds of the successful calls to the backend'),
   'backend.latencyMs': gauge('ms', 'Milliseconds of the latest successful call to the backend'),
   'gateway.running': gauge('gateway', '1 while this member is a gateway'),
-  'gateway.exposeSet': gauge('gateway', '1 if this gateway sets the expose option'),
+  'gateway.exposeSet': gauge('gateway', '1 if the expose option of this gateway is a list'),
   'gateway.connections': gauge('connection', 'Connections to this gateway, including those not admitted yet'),
   'gateway.clients': gauge('client', 'Clients connected to this gateway'),
   'gateway.stateFollowers': gauge('subscription', 'Subscriptions that follow shared state at this gateway'),

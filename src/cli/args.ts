@@ -53,6 +53,8 @@ export const OPTIONS = {
     value: 'TYPE',
     help: 'with --gateway: a message or request type for leaves; repeatable',
   },
+  'expose-all': { type: 'boolean', help: 'with --gateway: let leaves do everything that a server can' },
+  'allow-anonymous': { type: 'boolean', help: 'with --gateway: admit everybody who can reach it' },
   codec: { type: 'string', value: 'NAME', help: 'msgpack (default), msgpack-raw or json' },
   cipher: { type: 'string', value: 'NAME', help: 'aes-gcm (default when a key is given) or secretbox' },
   key: {
@@ -113,7 +115,7 @@ export interface MemberArgs {
   transport: 'socket' | 'http' | 'ws';
   path: string;
   gateway?: string;
-  exposedTypes?: (number | string)[];
+  exposedTypes?: (number | string)[] | '*';
   codec: 'msgpack' | 'msgpack-raw' | 'json';
   cipher?: 'aes-gcm' | 'secretbox';
   keys: Uint8Array[];
@@ -160,7 +162,7 @@ export function readArgs(argv: readonly string[], environment: Environment = {})
   const clusterName = values['cluster-name'] ?? readVariable(environment, 'clusterName');
   if (cipher && keys.length === 0) throw bad(`--cipher needs --key HEX, --key-file FILE or ${VARIABLES.key}`);
   if (!compressor && values['compress-min'] !== undefined) throw bad('--compress-min needs --compressor');
-  if (values.expose && values.gateway === undefined) throw bad('--expose needs --gateway');
+  const exposedTypes = readGatewayFlags(values);
   if (values['accept-unnamed'] && !clusterName) throw bad('--accept-unnamed needs --cluster-name');
   if (transport !== 'http' && values.bearer !== undefined) throw bad('--bearer needs --transport http');
   if (transport === 'socket' && values.path !== undefined) throw bad('--path needs --transport http or ws');
@@ -190,7 +192,7 @@ export function readArgs(argv: readonly string[], environment: Environment = {})
     ...(values['accept-unnamed'] && { acceptUnnamed: true }),
     ...(values['allow-admin-without-key'] && { allowAdminWithoutKey: true }),
     ...(values.gateway !== undefined && { gateway: values.gateway }),
-    ...(values.expose && { exposedTypes: values.expose.map((text) => messageType('expose', text)) }),
+    ...(exposedTypes && { exposedTypes }),
     ...(keys.length > 0 && { cipher: cipher ?? 'aes-gcm' }),
     ...(keyFile !== undefined && { keyFile }),
     ...(compressor && { compressor }),
@@ -200,6 +202,23 @@ export function readArgs(argv: readonly string[], environment: Environment = {})
     ...(values['accept-app-version'] !== undefined && { acceptRange: values['accept-app-version'] }),
     ...(preset && { preset }),
   };
+}
+
+/** @returns what the gateway exposes, if there is one. @throws GossipError `ERR_OPTION` */
+function readGatewayFlags(values: ReturnType<typeof parse<typeof OPTIONS>>['values']): MemberArgs['exposedTypes'] {
+  if (values.gateway === undefined) {
+    const flag = (['expose', 'expose-all', 'allow-anonymous'] as const).find((name) => values[name]);
+    if (flag) throw bad(`--${flag} needs --gateway`);
+    return undefined;
+  }
+  if (values.expose && values['expose-all']) throw bad('pass either --expose or --expose-all');
+  const types = values['expose-all'] ? '*' : values.expose?.map((text) => messageType('expose', text));
+  const missing = [
+    !values['allow-anonymous'] && '--allow-anonymous, because it has no login and admits everybody',
+    !types && '--expose TYPE for each type that leaves may use, or --expose-all if you trust them like servers',
+  ].filter(Boolean);
+  if (missing.length > 0) throw bad(`--gateway needs ${missing.join('; and ')}`);
+  return types;
 }
 
 /** The help text. */
@@ -252,6 +271,7 @@ const NAMES_HERE = new Map(
     bind: '--bind',
     clusterName: '--cluster-name',
     defaultPort: '--default-port',
+    expose: '--expose',
     id: '--id',
     path: '--path',
     tags: '--tag',

@@ -60,11 +60,16 @@ export async function clusterOptions(args: MemberArgs, logger: Logger): Promise<
  */
 export async function gatewayOptions({ gateway, exposedTypes }: MemberArgs): Promise<GatewayOptions | undefined> {
   if (gateway === undefined) return undefined;
-  const expose = exposedTypes?.flatMap((type) => [
+  const entries = (type: number | string) => [
     { message: defineMessage(type), broadcast: true, direct: true },
     defineRequest(type),
-  ]);
-  return { listen: (await webSockets()).webSocketListener({ bind: gateway }), ...(expose && { expose }) };
+  ];
+  return {
+    listen: (await webSockets()).webSocketListener({ bind: gateway }),
+    // `readArgs` has required `--allow-anonymous`.
+    authorize: () => true,
+    expose: exposedTypes === '*' ? '*' : (exposedTypes ?? []).flatMap(entries),
+  };
 }
 
 async function transportOf(args: MemberArgs): Promise<Transport> {

@@ -31,7 +31,7 @@ export class Mistakes {
     this.shell.logger.warn(`browsers do not receive messages of type ${JSON.stringify(type)}; ${fix}`);
   }
 
-  /** An entry of `expose` lacks a flag that a leaf needs. */
+  /** A browser is denied something, probably because of a mistake in `expose` or `authorize`. */
   denied(text: string): void {
     if (this.#isFirst('denied', text)) this.shell.logger.warn(text);
   }
@@ -65,7 +65,7 @@ export class Mistakes {
     const { exposure } = this.options;
     if (!exposure.mayReceive(type) || !this.#isFirst('broadcast', type)) return;
     // With a handler, it is meant for other replicas of this program.
-    if (exposure.expectsLeaves || this.shell.inbox.handles(type) || !this.#isOnlyServer()) return;
+    if (exposure.admitsLeaves || this.shell.inbox.handles(type) || !this.#isOnlyServer()) return;
     const problem = `a broadcast of type ${JSON.stringify(type)} reached nobody, because clients receive no broadcasts`;
     this.shell.logger.warn(`${problem}; call channels.publish() or channels.sendToUser()`);
   }

@@ -4,7 +4,7 @@ export const GATEWAY_OPTION_KINDS = {
   url: 'address',
   listen: 'function',
   authorize: 'function',
-  expose: 'list',
+  expose: 'any',
   channels: 'object',
   authorizeChannel: 'function',
   onPublish: 'function',

@@ -26,7 +26,7 @@ export interface StartServerOptions<Entry extends Exposed = Exposed, Check = Aut
   /** The URL path at which browsers connect. The probes `live` and `ready` are below it. Default: `/gossip`. */
   path?: string | undefined;
   /** Lists what browsers may use, as in `createGateway`. Default: nothing. */
-  expose?: (readonly Exposed[] & readonly Entry[]) | undefined;
+  expose?: (readonly Exposed[] & readonly Entry[]) | '*' | undefined;
   /** As in `createGateway`, but `data` has the types of the messages in `expose`, and `type` narrows it. */
   onPublish?: OnPublishOf<Entry, LoginOf<Check>> | undefined;
   /** The URL that appears in the addresses of leaves. Nobody connects to it. Default: a placeholder. */

@@ -41,7 +41,7 @@ test('policy.send also decides the requests of clients', async () => {
 
 test('authorizeChannel never sees tags that a leaf chose', async () => {
   const asked: ChannelUser[] = [];
-  const w = await clientWorld(1, { expose: undefined, authorizeChannel: (from) => asked.push(from) > 0 });
+  const w = await clientWorld(1, { expose: '*', authorizeChannel: (from) => asked.push(from) > 0 });
   await w.wait((await leafWith(w, { tags: ['admin'] })).subscribe('room'));
   expect(asked.map(({ tags }) => tags)).toEqual([['user=guest']]);
 });

@@ -21,7 +21,7 @@ test.each([true, false])('state and snapshots follow the read right: %s', async 
 });
 
 test('a leaf cannot name a stream’s owner, even without expose', async () => {
-  const w = await streamWorld(1, undefined, { expose: undefined } as never);
+  const w = await streamWorld(1, undefined, { expose: '*' });
   const [server] = w.servers;
   await w.wait(w.at(0).open(numbers, { count: 3 }, { id: 'a', user: 'ada' }));
   const run = (await portOf(server).call({ action: 'resume', type: 'numbers', id: 'a' }, undefined, 'ada')) as string;

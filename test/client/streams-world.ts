@@ -8,7 +8,7 @@ export const numbers = defineStream<{ count: number; everyMs?: number }, number>
 export const custom = defineStream('custom');
 
 export async function streamWorld(count = 2, handler?: StreamHandler<unknown, unknown>, options = {}, member = {}) {
-  const w = await clientWorld(0, { expose: [numbers, custom, chat, ask], ...options }, member);
+  const w = await clientWorld(0, { expose: [numbers, custom, chat, ask, { leaves: 'none' }], ...options }, member);
   const runs: { signal: AbortSignal; user: string | undefined; sent: number }[] = [];
   const sleep = (ms: number) => new Promise<void>((resolve) => w.h.clock.schedule(ms, resolve));
   const streamsOf = ({ cluster }: Server) => createStreams(cluster);

@@ -49,7 +49,7 @@ export async function clientWorld(count = 2, options: GatewayInput = {}, member:
     const gateway = await createGateway(cluster, {
       url: 'wss://balancer/',
       channels,
-      expose: [chat, ask],
+      expose: [chat, ask, { leaves: 'none' }],
       authorize: ({ ticket }) => ticket !== '' && { user: ticket },
       authorizeChannel: () => true,
       ...options,

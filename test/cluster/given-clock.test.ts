@@ -10,6 +10,7 @@ import { ScriptedClient } from '../client/scripted.js';
 import { clientWorld } from '../client/world.js';
 import { alone, code, Harness, recorder, settled } from '../support/cluster-harness.js';
 import { PairSocket } from '../support/socket-pair.js';
+import { TRUSTING } from '../support/trusting.js';
 
 /** A browser that neither moves nor completes the closing handshake. */
 class StalledClient extends ScriptedClient {
@@ -62,7 +63,7 @@ test('an admin request times out by the clock', async () => {
 
 test('leave() ends with a stalled browser and a stopped clock', async () => {
   const [h, member] = await alone({ logger: recorder() });
-  new StalledClient(await createGateway(member, { url: 'wss://a/' }), 'ada');
+  new StalledClient(await createGateway(member, { ...TRUSTING, url: 'wss://a/' }), 'ada');
   await h.clock.advance(100);
   expect(member.stats()['gateway.connections']).toBe(1);
   await member.leave({ timeoutMs: 100 });
@@ -85,7 +86,7 @@ test("without a clock, the machine's sleep closes no socket", async () => {
   onTestFinished(() => uptime.mockRestore());
   const member = await createCluster({ transport: createMemoryNetwork().transport(), logger: {} });
   onTestFinished(() => member.close());
-  const gateway = await createGateway(member, { url: 'wss://a/' });
+  const gateway = await createGateway(member, { ...TRUSTING, url: 'wss://a/' });
   const [ours, theirs] = [new PairSocket(), new PairSocket()];
   [ours.peer, theirs.peer] = [theirs, ours];
   for (const socket of [ours, theirs]) socket.opened('');

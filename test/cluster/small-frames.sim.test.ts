@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { createGateway } from '../../src/gateway/gateway.js';
 import { type Cluster, defineMessage } from '../../src/index.js';
 import { code, Harness } from '../support/cluster-harness.js';
+import { TRUSTING } from '../support/trusting.js';
 
 const sizes = [2500, 6000, 16 * 1024, 50_000];
 
@@ -31,7 +32,7 @@ test.each(sizes)('joins and table syncs work with frames of %i bytes', async (si
 
 test.each(sizes)('with frames of %i bytes a leaf joins and receives all members', async (size) => {
   const { harness, limits, members } = await crowded(size);
-  const gateway = await createGateway(members[0] as Cluster, { url: 'ws://m0/gossip' });
+  const gateway = await createGateway(members[0] as Cluster, { ...TRUSTING, url: 'ws://m0/gossip' });
   for (const own of [limits, {}]) {
     const leaf = await harness.leaf(new Map([[gateway.url, gateway]]), { limits: own });
     await harness.within(leaf.join(), 1000);
@@ -47,7 +48,7 @@ test.each(sizes)('with frames of %i bytes a leaf joins and receives all members'
 
 test('a leaf with a lower frame limit joins its gateway', async () => {
   const { harness, members } = await crowded(4 * 1024 * 1024, 20_000);
-  const gateway = await createGateway(members[0] as Cluster, { url: 'ws://m0/gossip' });
+  const gateway = await createGateway(members[0] as Cluster, { ...TRUSTING, url: 'ws://m0/gossip' });
   const leaf = await harness.leaf(new Map([[gateway.url, gateway]]), { limits: { frameBytesMax: 16 * 1024 } });
   await harness.within(leaf.join(), 1000);
   expect(leaf.members()).toHaveLength(10);

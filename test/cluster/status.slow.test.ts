@@ -6,6 +6,7 @@ import { createGateway } from '../../src/gateway/gateway.js';
 import { healthHandler } from '../../src/health.js';
 import type { Cluster, ClusterOptions } from '../../src/index.js';
 import { alone, Harness } from '../support/cluster-harness.js';
+import { TRUSTING } from '../support/trusting.js';
 
 /** Every status of a member from now on. */
 function statuses(cluster: Cluster): string[] {
@@ -152,7 +153,7 @@ test('is isolated but ready after crashes, and connected after leaves', async ()
 test('a leaf is connecting until admitted, and isolated without gateways', async () => {
   const [h, member] = await alone();
   const gateways = new Map<string, Awaited<ReturnType<typeof createGateway>>>();
-  gateways.set('wss://a/', await createGateway(member, { url: 'wss://a/' }));
+  gateways.set('wss://a/', await createGateway(member, { ...TRUSTING, url: 'wss://a/' }));
   const leaf = await h.leaf(gateways);
   const seen = statuses(leaf);
   expect(leaf.self).toMatchObject({ state: 'suspect', via: undefined });
@@ -170,6 +171,7 @@ test('a leaf explains a silent gateway, and needs no visible members', async () 
   gateways.set(
     'wss://a/',
     await createGateway(member, {
+      expose: '*',
       url: 'wss://a/',
       authorize: ({ ticket }) => ticket === 'yes',
       policy: { see: () => false },

@@ -68,7 +68,7 @@ async function start(options: Partial<ClusterOptions> = {}, rules: Partial<Gatew
   const streams = [createStreams(a), createStreams(b)] as const;
   const gateway = await createGateway(a, {
     url: 'ws://localhost/gossip',
-    expose: [note, save, tokens],
+    expose: [note, save, tokens, { leaves: 'none' }],
     channels,
     authorize: () => ({ user: 'ada' }),
     authorizeChannel: () => true,

@@ -33,7 +33,7 @@ describe('disconnect', () => {
     const { h, b, gateways, client } = await gatewayWorld({ expose, authorize: byTicket });
     const [worker, former] = [await h.member(), await h.member()];
     for (const one of [worker, former]) await h.within(one.join('m0'), 5000);
-    const closing = await createGateway(former, { url: 'wss://c/', expose });
+    const closing = await createGateway(former, { authorize: () => true, url: 'wss://c/', expose });
     const tab = await client({}, { ticket: 'ada' });
     await h.within(closing.close(), 1000);
     await Promise.all([b.close(), worker.close()]);

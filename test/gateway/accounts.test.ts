@@ -129,7 +129,7 @@ describe.each(['client', 'leaf'] as const)('a %s', (kind) => {
 });
 
 test('broadcasts of a leaf count for each receiver', async () => {
-  const w = await clientWorld(1, { expose: undefined, limits: { deliveriesPerS: 10 } });
+  const w = await clientWorld(1, { expose: '*', limits: { deliveriesPerS: 10 } });
   const seen: unknown[] = [];
   w.servers[0].cluster.on(chat, ({ data }) => seen.push(data));
   for (const user of ['a', 'b', 'c', 'd', 'e']) await w.leaf(user);

@@ -4,7 +4,7 @@ import { openLeaf } from '../client/both-kinds.js';
 import { chat, clientWorld } from '../client/world.js';
 
 async function start() {
-  const w = await clientWorld(1, { expose: undefined });
+  const w = await clientWorld(1, { expose: '*' });
   const { leaf, route } = await openLeaf(w, async () => 'ada');
   await w.h.clock.advance(7000);
   const { cluster } = w.servers[0];

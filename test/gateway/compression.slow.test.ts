@@ -32,7 +32,11 @@ function spied() {
 
 async function world(options: GatewayInput = {}, member: Partial<ClusterOptions> = {}) {
   const compressor = spied();
-  const w = await clientWorld(1, { expose: [chat, ask, custom], ...options }, { compressor, ...member });
+  const w = await clientWorld(
+    1,
+    { expose: [chat, ask, custom, { leaves: 'none' }], ...options },
+    { compressor, ...member },
+  );
   const [server] = w.servers;
   server.cluster.handle(ask, ({ data }) => data);
   async function leaf(user: string, own: Compressor | null = deflate()) {
@@ -211,7 +215,7 @@ test('a message for many browsers is compressed once', async () => {
 });
 
 test('a leaf downloads a store compressed', async () => {
-  const w = await world({ expose: undefined });
+  const w = await world({ expose: '*' });
   const map = (await w.wait(createStore(w.server.cluster))).map('rows');
   await w.wait(Promise.all(range(200).map((n) => map.set(`row ${n}`, TEXT.slice(0, 1000)))));
   const { cluster, route } = await w.leaf('ada');

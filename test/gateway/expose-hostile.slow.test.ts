@@ -59,9 +59,12 @@ test.each([1, 2])('nothing passes without a grant, seed %i', async (seed) => {
   // A gateway without `expose` lets its leaf send anything.
   const lax = await h.member();
   await h.within(lax.join('m0'), 5000);
-  const unchecked = Object.assign(new Stranger(await createGateway(lax, { url: 'wss://lax/', authorize })), {
-    id: '00000000-0000-7000-8000-000000000001',
-  });
+  const unchecked = Object.assign(
+    new Stranger(await createGateway(lax, { expose: '*', url: 'wss://lax/', authorize })),
+    {
+      id: '00000000-0000-7000-8000-000000000001',
+    },
+  );
   unchecked.attach(unchecked.id, undefined, 'red');
   const hostile = await client({ tags: ['blue'] }, { ticket: 'red' });
   const [friend, outsider] = [await client({}, { ticket: 'red', at: 1 }), await client({}, { ticket: 'blue' })];

@@ -283,7 +283,7 @@ describe('the option', () => {
     [{ leaves: 'some' }, /true or 'same-tag'/],
   ])('rejects the entry %j', async (entry, message) => {
     const [, member] = await alone();
-    const gateway = createGateway(member, { url: 'wss://a/', expose: [entry as never] });
+    const gateway = createGateway(member, { authorize: () => true, url: 'wss://a/', expose: [entry as never] });
     await expect(gateway).rejects.toEqual(code('ERR_OPTION', message));
   });
 });

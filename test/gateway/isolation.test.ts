@@ -20,7 +20,7 @@ async function world(options: GatewayOptions) {
 
 /** A leaf with one request that runs, and two that wait and are larger than its window. */
 async function busyLeaf() {
-  const w = await world({ expose: undefined, limits: { memoryBytesPerUserMax: 500_000 } });
+  const w = await world({ expose: '*', limits: { memoryBytesPerUserMax: 500_000 } });
   const { leaf, route } = await w.leaf('ada');
   const request = () => leaf.request(w.cluster.id, ask, new Uint8Array(300_000)).catch((error) => error);
   const requests = range(3).map(request);
@@ -59,7 +59,7 @@ test('waiting requests fail when the connection breaks', async () => {
 
 /** A leaf that has left while most of its broadcasts wait for 5 s each. */
 async function leftLeaf() {
-  const w = await world({ expose: undefined, limits: { deliveriesPerS: 0.2 } });
+  const w = await world({ expose: '*', limits: { deliveriesPerS: 0.2 } });
   await w.leaf('bob');
   const { leaf } = await w.leaf('ada');
   const sent = Promise.all(range(3).map((n) => leaf.broadcast(chat, n)));

@@ -36,7 +36,7 @@ test.each<[string, unknown]>([
   ['an empty object', {}],
   ['an object without a prototype', Object.create(null)],
   ['an object of another realm', runInNewContext('({})')],
-  ['an admission with unset fields', { user: undefined, limits: {}, policy: {} }],
+  ['an admission with unset fields', { tags: undefined, limits: {}, policy: {} }],
   ['a class instance with a getter', new Session()],
 ])('authorize admits with %s', async (_name, verdict) => {
   expect(await outcomeOf(verdict)).toEqual({ admitted: true, failures: 0 });

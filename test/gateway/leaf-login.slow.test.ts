@@ -20,7 +20,7 @@ afterEach(() => void vi.restoreAllMocks());
 
 /** Ada's leaf. `received` has what the first server's handlers got, and `seen` what the leaf's did. */
 async function start(options: GatewayInput = {}) {
-  const w = await clientWorld(2, { expose: undefined, ...options }, { tags: ['server'] });
+  const w = await clientWorld(2, { expose: '*', ...options }, { tags: ['server'] });
   const login = { user: 'ada' };
   const { leaf, route } = await openLeaf(w, async () => login.user);
   await w.wait(leaf.join());
@@ -394,7 +394,7 @@ test('sendToUser and tagged broadcasts reach only their own handlers', async () 
 });
 
 test("a guest cannot read a user's messages by claiming its tag", async () => {
-  const w = await clientWorld(1, { expose: undefined, authorize: () => true });
+  const w = await clientWorld(1, { expose: '*', authorize: () => true });
   const { leaf, on } = await openLeaf(w, async () => '', { tags: ['user=ada'] });
   const handler = vi.fn();
   on(chat, handler);

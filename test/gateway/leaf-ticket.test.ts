@@ -12,7 +12,7 @@ async function visit(...takesMs: number[]) {
   for (const [i, member] of members.entries()) {
     const url = `ws://m${i}/gossip`;
     const authorize = ({ ticket }: { ticket: string }) => seen.push(ticket) > 0;
-    gateways.set(url, await createGateway(member, { url, authorize }));
+    gateways.set(url, await createGateway(member, { expose: '*', url, authorize }));
   }
   let asked = 0;
   const logger = recorder();

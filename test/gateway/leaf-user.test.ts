@@ -9,7 +9,7 @@ const chat = defineMessage<string>(129);
 test('each tab is a member, and only authorize sets its user', async () => {
   const [h, member] = await alone();
   const authorize = ({ ticket }: { ticket: string }) => (ticket ? { user: ticket } : true);
-  const gateways = new Map([['wss://a/', await createGateway(member, { url: 'wss://a/', authorize })]]);
+  const gateways = new Map([['wss://a/', await createGateway(member, { expose: '*', url: 'wss://a/', authorize })]]);
   const tickets = ['ada', 'ada', 'ben', ''];
   const tabs = await Promise.all(
     tickets.map((ticket, at) =>
@@ -35,7 +35,9 @@ test('giving two tabs one id logs a warning with the fix', async () => {
   const logger = recorder();
   const [h, member] = await alone({ logger });
   const id = '0190f0a0-0000-7000-8000-00000000000a';
-  const gateways = new Map([['wss://a/', await createGateway(member, { url: 'wss://a/', authorize: () => ({ id }) })]]);
+  const gateways = new Map([
+    ['wss://a/', await createGateway(member, { expose: '*', url: 'wss://a/', authorize: () => ({ id }) })],
+  ]);
   const pages = [recorder(), recorder()];
   const one = await h.leaf(gateways, { logger: pages[0], seed: 1_234_567_890 });
   await h.within(one.join(), 5000);

@@ -3,13 +3,16 @@ import { expect, test } from 'vitest';
 import { createGateway } from '../../src/gateway/gateway.js';
 import { type Cluster, defineMessage } from '../../src/index.js';
 import { Harness } from '../support/cluster-harness.js';
+import { TRUSTING } from '../support/trusting.js';
 
 const chat = defineMessage<number>(129);
 const URL = 'wss://balancer.example/';
 
 async function behindOneUrl(h: Harness) {
   const members = await h.members(3);
-  const [one, two] = await Promise.all(members.slice(0, 2).map((member) => createGateway(member, { url: URL })));
+  const [one, two] = await Promise.all(
+    members.slice(0, 2).map((member) => createGateway(member, { ...TRUSTING, url: URL })),
+  );
   if (!one || !two) throw new Error('no gateways');
   const balancer = new Map([[URL, one]]);
   const leaf = await h.leaf(balancer);

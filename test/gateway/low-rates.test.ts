@@ -102,7 +102,7 @@ test('each ping of the gateway makes one small ack free', async () => {
 });
 
 test("a flood of a client's pings ends the connection", async () => {
-  const world = await gatewayWorld({ limits: { messagesPerS: 0.5, channelsMax: 1 }, expose: [] });
+  const world = await gatewayWorld({ limits: { messagesPerS: 0.5, channelsMax: 1 }, expose: [{ leaves: 'none' }] });
   const client = new Stranger(world.gateways[0]);
   client.hello();
   await world.h.clock.advance(200);

@@ -13,7 +13,7 @@ const CHANGED = code('ERR_UNREACHABLE', /user .* has changed/);
 async function start() {
   const authorize = ({ ticket }: { ticket: string }) =>
     ticket ? ticket === 'guest' || { user: ticket } : 'please log in';
-  const w = await clientWorld(2, { expose: undefined, authorize });
+  const w = await clientWorld(2, { expose: '*', authorize });
   let user = 'ada';
   const { leaf } = await openLeaf(w, async () => user);
   const cyd = await openLeaf(w, async () => 'cyd');

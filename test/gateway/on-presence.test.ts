@@ -6,6 +6,7 @@ import type { Schema } from '../../src/index.js';
 import { KINDS, startBrowser } from '../client/both-kinds.js';
 import { chat, clientWorld, record } from '../client/world.js';
 import { code } from '../support/cluster-harness.js';
+import { TRUSTING } from '../support/trusting.js';
 
 const stamp: OnPresence = ({ state, from, replace }) => replace(`${from.user}:${state}`);
 
@@ -190,7 +191,7 @@ test("a replacement counts against its sender's deliveries", async () => {
 
 test('the option needs the option channels', async () => {
   const w = await clientWorld(0);
-  await expect(createGateway(await w.h.member(), { url: 'wss://balancer/', onPresence: stamp })).rejects.toEqual(
-    code('ERR_OPTION', /option channels/),
-  );
+  await expect(
+    createGateway(await w.h.member(), { ...TRUSTING, url: 'wss://balancer/', onPresence: stamp }),
+  ).rejects.toEqual(code('ERR_OPTION', /option channels/));
 });

@@ -16,6 +16,7 @@ async function start(kind: Kind, onPublish: OnPublish, limits: GatewayInput['lim
     return new Promise<typeof result>((resolve) => void w.h.clock.schedule(1000, () => resolve(result)));
   };
   const expose: GatewayInput['expose'] = [
+    { leaves: 'none' },
     defineMessage('chat', { '~standard': { version: 1, vendor: 'test', validate } }),
   ];
   const authorize = ({ ticket }: { ticket: string }) => ({ user: ticket, limits });

@@ -23,6 +23,7 @@ async function start(acknowledges: boolean, onAbort = () => {}) {
   const listen = webSocketListener({ bind: '127.0.0.1:0' });
   const limits = { queueBytesMax: 32_768 };
   const gateway = await createGateway(member, {
+    authorize: () => true,
     listen,
     channels,
     limits,

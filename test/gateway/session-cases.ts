@@ -23,7 +23,7 @@ async function callEverything(kind: Kind, session: unknown, seen: (name: string,
     return [from, { ...from }, structuredClone(from), JSON.stringify(from), inspect(from)];
   };
   const options: GatewayInput = {
-    expose: [chat, ask, words],
+    expose: [chat, ask, words, { leaves: 'none' }],
     authorize: ({ ticket }) => ({ user: ticket, session }),
     authorizeChannel: (from) => !!show('authorizeChannel', from),
     onPublish: ({ from, replace }) => replace(show('onPublish', from)),
@@ -153,7 +153,7 @@ export const SESSION_CASES = {
   },
 
   async 'other results of authorize still admit the visitor'(kind: Kind) {
-    const results = [{}, { user: undefined }, { user: undefined, session: undefined }, { tags: [], session: null }];
+    const results = [{}, { tags: [], session: null }];
     expect(await verdictsOf(kind, results)).toEqual(results.map(() => 'admitted'));
   },
 

@@ -5,6 +5,7 @@ import { defineMessage, defineRequest } from '../../src/index.js';
 import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { code, Harness } from '../support/cluster-harness.js';
 import { SlowLink } from '../support/slow-link.js';
+import { TRUSTING } from '../support/trusting.js';
 
 const KBIT_128 = 16_000;
 const MIB = 1024 * 1024;
@@ -22,7 +23,7 @@ async function world(...rates: number[]) {
   const h = new Harness();
   vi.spyOn(performance, 'now').mockImplementation(() => h.clock.now());
   const server = await h.member({ preset: 'lan' });
-  const gateway = await createGateway(server, { url: 'wss://a/' });
+  const gateway = await createGateway(server, { ...TRUSTING, url: 'wss://a/' });
   const received = (member: typeof server) => {
     const sizes: number[] = [];
     member.on(file, ({ data }) => sizes.push(bytes(data.length).equals(data) ? data.length : -1));

@@ -7,6 +7,7 @@ import type { WebSocketLike } from '../../src/transport/websocket/connection.js'
 import type { WebSocketListenFunction } from '../../src/transport/websocket/websocket.js';
 import { recorder } from '../support/cluster-harness.js';
 import { socketPair } from '../support/socket-pair.js';
+import { TRUSTING } from '../support/trusting.js';
 import { admitted, attached, closeAll, gatewayWith, memberWith, Stranger, soon } from './stranger.js';
 
 afterEach(closeAll);
@@ -35,7 +36,7 @@ function listener() {
 test('createGateway requires a URL or a listener', async () => {
   const member = await memberWith();
   await expect(createGateway(member)).rejects.toMatchObject({ code: 'ERR_OPTION' });
-  await createGateway(member, { url: 'wss://gateway/' });
+  await createGateway(member, { ...TRUSTING, url: 'wss://gateway/' });
 });
 
 test.each([
@@ -51,7 +52,7 @@ test.each([
   [{ gatewayConnectionsMax: '10' }, /^option gatewayConnectionsMax is the string "10"; it must be a number above 0$/],
 ])('rejects the invalid options %j', async (options, message) => {
   const member = await memberWith();
-  const starting = createGateway(member, { url: 'wss://gateway/', ...(options as GatewayOptions) });
+  const starting = createGateway(member, { ...TRUSTING, url: 'wss://gateway/', ...(options as GatewayOptions) });
   await expect(starting).rejects.toMatchObject({ code: 'ERR_OPTION', message: expect.stringMatching(message) });
 });
 
@@ -92,7 +93,7 @@ test.each([
   ['127.0.0.1:8000', 'wss://host[:port]/path'],
   ['http://gateway/gossip', 'ws://gateway/gossip'],
 ])('rejects the URL %s and suggests a fix', async (url, meant) => {
-  const starting = createGateway(await memberWith(), { url });
+  const starting = createGateway(await memberWith(), { ...TRUSTING, url });
   await expect(starting).rejects.toMatchObject({
     code: 'ERR_ADDRESS',
     message: `cannot use the address "${url}": write ${meant}`,
@@ -102,7 +103,7 @@ test.each([
 test('closing the member during startup closes the listener', async () => {
   const member = await memberWith();
   const { state, begin, listen } = listener();
-  const starting = createGateway(member, { listen });
+  const starting = createGateway(member, { ...TRUSTING, listen });
   const refused = expect(starting).rejects.toMatchObject({ code: 'ERR_CLOSED' });
   await member.close();
   begin();
@@ -113,7 +114,7 @@ test('closing the member during startup closes the listener', async () => {
 test('the loser of two concurrent starts closes its listener', async () => {
   const member = await memberWith();
   const [first, second] = [listener(), listener()];
-  const starting = [first, second].map(({ listen }) => createGateway(member, { listen }));
+  const starting = [first, second].map(({ listen }) => createGateway(member, { ...TRUSTING, listen }));
   second.begin();
   const gateway = await starting[1];
   first.begin();
@@ -129,8 +130,8 @@ test('the loser of two concurrent starts closes its listener', async () => {
 test("createGateway rejects with a listener's error and can be retried", async () => {
   const member = await memberWith();
   const listen: GatewayOptions['listen'] = () => Promise.reject(new Error('the port is taken'));
-  await expect(createGateway(member, { listen })).rejects.toThrow('the port is taken');
-  expect((await createGateway(member, { url: 'wss://gateway/' })).url).toBe('wss://gateway/');
+  await expect(createGateway(member, { ...TRUSTING, listen })).rejects.toThrow('the port is taken');
+  expect((await createGateway(member, { ...TRUSTING, url: 'wss://gateway/' })).url).toBe('wss://gateway/');
 });
 
 test('a closed gateway refuses connections', async () => {

@@ -20,7 +20,7 @@ test('a connection that waits for authorize is not replaced', async () => {
 });
 
 test('messages that wait for their turn survive a leave', async () => {
-  const w = await clientWorld(1, { expose: undefined });
+  const w = await clientWorld(1, { expose: '*' });
   const seen: unknown[] = [];
   w.servers[0].cluster.on(chat, ({ data }) => seen.push(data));
   const { leaf } = await w.leaf('ada');

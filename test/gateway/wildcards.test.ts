@@ -8,7 +8,7 @@ async function warningsOf(...expose: Exposed[]): Promise<string[]> {
   const logger = { debug() {}, info() {}, warn: (text: string) => void warnings.push(text), error() {} };
   const cluster = await createTestCluster(1);
   onTestFinished(() => cluster.close());
-  await createGateway(await cluster.add({ logger }), { url: 'ws://localhost/', expose });
+  await createGateway(await cluster.add({ logger }), { authorize: () => true, url: 'ws://localhost/', expose });
   return warnings;
 }
 

@@ -7,6 +7,7 @@ import type { Cluster, ClusterOptions } from '../../src/index.js';
 import type { MemberRecord } from '../../src/wire/packet.js';
 import { Harness } from '../support/cluster-harness.js';
 import type { PairSocket } from '../support/socket-pair.js';
+import { TRUSTING } from '../support/trusting.js';
 import { Stranger } from './stranger.js';
 
 /** Two members, `a` and `b`, that are gateways with the same options. */
@@ -20,8 +21,8 @@ export async function gatewayWorld(options: GatewayOptions = {}, memberOptions: 
   };
   const [a, b] = await h.pair({ ...memberOptions, clock }, memberOptions);
   const gateways = [
-    await createGateway(a, { url: 'wss://a/', ...options }),
-    await createGateway(b, { url: 'wss://b/', ...options }),
+    await createGateway(a, { ...TRUSTING, url: 'wss://a/', ...options }),
+    await createGateway(b, { ...TRUSTING, url: 'wss://b/', ...options }),
   ] as const;
   const hlc = new Hlc(h.clock.epochMs);
   return {

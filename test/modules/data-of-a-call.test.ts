@@ -56,7 +56,7 @@ test('group.request without members encodes nothing', async () => {
 });
 
 /** A server that records all data that it receives. */
-async function recording(gateway: GatewayInput = { expose: [ask, chat, echo] }) {
+async function recording(gateway: GatewayInput = { expose: [ask, chat, echo, { leaves: 'none' }] }) {
   const w = await clientWorld(1, gateway, { tags: ['worker'] });
   const { cluster, channels } = w.servers[0];
   const seen: unknown[] = [];
@@ -96,9 +96,7 @@ test.each(Object.entries(MEMBER_CALLS))('%s keeps its data at a joining server',
 
 test.each(Object.entries(MEMBER_CALLS))('%s keeps its data at a new leaf', async (name, call) => {
   // With `expose`, a leaf may not send messages.
-  const { w, expectOriginal } = await recording(
-    name.includes('broadcast') ? { expose: undefined as never } : undefined,
-  );
+  const { w, expectOriginal } = await recording(name.includes('broadcast') ? { expose: '*' } : undefined);
   const { leaf } = await openLeaf(w, () => new Promise((resolve) => w.h.clock.schedule(50, () => resolve('ada'))));
   await expectOriginal((data) => call(leaf, data));
 });

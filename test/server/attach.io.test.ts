@@ -17,7 +17,7 @@ const hello = defineRequest<null, string>('hello');
 
 async function start(options = {}) {
   const warn = vi.fn();
-  const server = await startServer({ env: {}, expose: [hello], logger: { warn }, ...options });
+  const server = await startServer({ env: {}, authorize: () => true, expose: [hello], logger: { warn }, ...options });
   onTestFinished(() => server.cluster.close());
   server.cluster.handle(hello, () => 'gateway');
   return { server, warnings: () => warn.mock.calls.map(([message]) => message) };

@@ -112,7 +112,11 @@ describe('HTTP', () => {
     cleanups.push(() => cluster.close());
     const server = createServer().listen(0, '127.0.0.1');
     cleanups.push(() => server.close());
-    const gateway = await createGateway(cluster, { listen: webSocketListener({ server }), expose: [] });
+    const gateway = await createGateway(cluster, {
+      authorize: () => true,
+      listen: webSocketListener({ server }),
+      expose: [],
+    });
     expect(gateway.url).toBe(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/`);
   });
 });

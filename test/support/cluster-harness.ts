@@ -6,6 +6,7 @@ import { type Cluster, type ClusterOptions, createCluster, type Logger } from '.
 import { createMemoryNetwork, type MemoryNetwork } from '../../src/transport/memory.js';
 import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { PairSocket } from './socket-pair.js';
+import { TRUSTING } from './trusting.js';
 import { settled, VirtualClock } from './virtual-clock.js';
 
 export { settled, VirtualClock };
@@ -133,7 +134,10 @@ export class Harness {
   /** Creates a gateway on a member, and returns a leaf that has joined through it. */
   async leafAt(member: Cluster, gateway: GatewayOptions = {}, options: Partial<ClusterOptions> = {}): Promise<Cluster> {
     const url = 'wss://a/';
-    const leaf = await this.leaf(new Map([[url, await createGateway(member, { url, ...gateway })]]), options);
+    const leaf = await this.leaf(
+      new Map([[url, await createGateway(member, { ...TRUSTING, url, ...gateway })]]),
+      options,
+    );
     await this.within(leaf.join(), 5000);
     return leaf;
   }

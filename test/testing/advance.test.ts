@@ -89,7 +89,13 @@ describe.each(Object.entries(TIMERS))('with %s timers', (_, install) => {
     install();
     const { members, advance, connect, partition, heal } = await start(2);
     const [near, far] = [createChannels(members[0]), createChannels(members[1])];
-    const options = { url: 'ws://localhost/', channels: near, expose: [chat], authorizeChannel: () => true };
+    const options = {
+      url: 'ws://localhost/',
+      channels: near,
+      expose: [chat],
+      authorize: () => true,
+      authorizeChannel: () => true,
+    };
     const client = connect(await createGateway(members[0], options));
     const received: string[] = [];
     (await client.subscribe('room')).on(chat, ({ data }) => received.push(data));
@@ -345,7 +351,10 @@ test('clients with an undefined clock option advance too', async () => {
   vi.useFakeTimers();
   const { members, advance, connect, partition, heal } = await start(1);
   const options: object = { clock: undefined };
-  const client = connect(await createGateway(members[0], { url: 'ws://localhost/', expose: [] }), options);
+  const client = connect(
+    await createGateway(members[0], { authorize: () => true, url: 'ws://localhost/', expose: [] }),
+    options,
+  );
   await client.whenReady();
   partition(client);
   await advance(5000);

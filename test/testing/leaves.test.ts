@@ -16,7 +16,7 @@ async function start(size = 1, options: TestMemberOptions = {}, rules: GatewayOp
   const gateways = await Promise.all(
     cluster.members.map((member) => {
       member.handle(double, ({ data }) => 2 * data);
-      return createGateway(member, { url: 'ws://localhost/', expose, ...rules });
+      return createGateway(member, { authorize: () => true, url: 'ws://localhost/', expose, ...rules });
     }),
   );
   const open = async (own: TestLeafOptions = {}) => {

@@ -15,6 +15,7 @@ import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { createFakeHost } from '../support/contract/fake-host.js';
 import { freePort } from '../support/io/free-port.js';
 import { after, outcome, rawClient } from '../support/io/websocket-peers.js';
+import { TRUSTING } from '../support/trusting.js';
 
 /** The machine's external address. */
 let outside: string | undefined;
@@ -53,7 +54,8 @@ test.each(['http', 'ws', 'gateway'] as const)('%s: an advertised IPv6 address is
   }[kind]();
   const cluster = await createCluster({ transport });
   after(() => cluster.close());
-  if (kind === 'gateway') await createGateway(cluster, { listen: webSocketListener({ bind }), url: `ws://${at}/` });
+  if (kind === 'gateway')
+    await createGateway(cluster, { ...TRUSTING, listen: webSocketListener({ bind }), url: `ws://${at}/` });
   assert.equal((await fetch(`http://${at}/`)).status, kind === 'http' ? 405 : 426);
 });
 
@@ -121,7 +123,11 @@ test('a gateway does both', async () => {
   const start = async (url?: string): Promise<Gateway> => {
     const cluster = await createCluster({ transport: network.transport() });
     after(() => cluster.close());
-    return createGateway(cluster, { listen: webSocketListener({ bind: '0.0.0.0:0' }), ...(url && { url }) });
+    return createGateway(cluster, {
+      ...TRUSTING,
+      listen: webSocketListener({ bind: '0.0.0.0:0' }),
+      ...(url && { url }),
+    });
   };
   outside = undefined;
   assert.equal((await start('wss://gateway.test/')).url, 'wss://gateway.test/');

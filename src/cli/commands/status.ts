@@ -74,7 +74,7 @@ function tables({ members, unanswered, quorums, stores, gateways }: ClusterRepor
     ),
     ...section(
       ['GATEWAY', 'CONNECTIONS', 'LEAVES', 'CLIENTS', 'EXPOSE'],
-      gateways.map((one) => [one.address, one.connections, one.leaves, one.clients, one.exposeSet ? 'set' : 'not set']),
+      gateways.map((one) => [one.address, one.connections, one.leaves, one.clients, one.exposeSet ? 'set' : '*']),
     ),
   ];
 }

@@ -3,6 +3,7 @@
  * exceeds the limit.
  */
 import { HEAD_BYTES } from '../../base/call-window.js';
+import { GossipError } from '../../base/errors.js';
 import { BURST_S, raiseText, STORE_PAYLOAD_BYTES } from '../../base/payload-limit.js';
 import { TokenBucket } from '../../base/token-bucket.js';
 import type { LeafTerms } from '../../wire/packet.js';
@@ -84,14 +85,15 @@ export class Allowance {
   }
 }
 
-/** A warning for each limit that is too low for the store of a leaf. */
-export function storeWarnings(limits: ConnectionLimits, frameBytesMax: number): string[] {
-  return payloadBounds(limits, frameBytesMax - HEAD_BYTES)
-    .filter(({ bytes }) => bytes < STORE_PAYLOAD_BYTES)
-    .map(({ option, bytes }) => {
-      const problem = `this gateway exposes a store, which stops syncing in a leaf that must send over ${bytes} bytes at once`;
-      return `${problem}; ${raiseText(option, STORE_PAYLOAD_BYTES)}`;
-    });
+/** @throws GossipError `ERR_OPTION`, naming each limit that is too low for the store of a leaf. */
+export function checkStoreLimits(limits: ConnectionLimits, frameBytesMax: number): void {
+  const low = payloadBounds(limits, frameBytesMax - HEAD_BYTES).filter(({ bytes }) => bytes < STORE_PAYLOAD_BYTES);
+  if (low.length === 0) return;
+  const fixes = low.map(({ option }) => raiseText(option, STORE_PAYLOAD_BYTES)).join('; ');
+  throw new GossipError(
+    'ERR_OPTION',
+    `this gateway exposes a store, which its limits would stop from syncing; ${fixes}`,
+  );
 }
 
 /** The largest payload that each option allows. */

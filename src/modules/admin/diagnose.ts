@@ -341,14 +341,14 @@ function gateways({ reports }: Examination, names: Names): Finding[] {
   const members = ids(reports.filter(({ gateway }) => gateway && !gateway.exposeSet));
   if (members.length === 0) return [];
   const message =
-    `the gateway at ${names(members)} has no expose option, so its leaves can use all messages and stores, ` +
+    `the gateway at ${names(members)} exposes everything, so its leaves can use all messages and stores, ` +
     'and can vote and end locks if voters are listed by id';
   return [
     {
       code: 'gateway-open',
       members,
       message,
-      fix: 'list what browsers may use: pass expose to createGateway, or --expose to isogossip member',
+      fix: "list what browsers may use, in place of expose: '*' or --expose-all",
     },
   ];
 }

@@ -50,7 +50,7 @@ export interface QuorumOptions<Command, Result, Question = never, Answer = never
    * The initial voters: 1 to 9 addresses or member ids, whichever stay the same when a voter
    * restarts. Every member must use the same names, in any order. Members not in the list are
    * non-voters; `changeVoters` can make them voters. A voter that already knows a newer
-   * set of voters uses that set instead. With ids, give every gateway the option `expose`: otherwise
+   * set of voters uses that set instead. With ids, give no gateway `expose: '*'`: otherwise
    * a leaf can take the id of an absent voter, and then vote and end locks.
    *
    * For replicas without stable names, pass {@link AutomaticVoters} instead.

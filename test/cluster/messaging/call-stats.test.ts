@@ -174,7 +174,7 @@ describe('the error of a request', () => {
     const [gateway, worker] = await h.pair({ logger: recorder() }, { metadata: { name: 'secret' } });
     const order = defineRequest('order');
     gateway.handle(order, () => gateway.request(worker.id, save, null));
-    const leaf = await h.leafAt(gateway, { expose: [order] });
+    const leaf = await h.leafAt(gateway, { expose: [order, { leaves: 'none' }] });
     const errors = await h.within(
       Promise.all([gateway, worker].map(({ id }) => failure(leaf.request(id, order, null)))),
       1000,

@@ -39,6 +39,7 @@ test.each(['first connection', 'reconnect'])("during a leaf's %s", async (when) 
   const server = await h.member();
   const url = 'wss://a/';
   const gateway = await createGateway(server, {
+    authorize: () => true,
     url,
     expose: [{ message: note, broadcast: true, direct: true }, save],
   });

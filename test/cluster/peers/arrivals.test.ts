@@ -7,6 +7,7 @@ import { createDataGroup } from '../../../src/modules/group/index.js';
 import type { Core } from '../../../src/protocol/member.js';
 import { type MemberRow, toRecord } from '../../../src/protocol/membership/row.js';
 import { Harness } from '../../support/cluster-harness.js';
+import { TRUSTING } from '../../support/trusting.js';
 
 const note = defineMessage<unknown>('note');
 const echo = defineRequest<number, number>('echo');
@@ -17,7 +18,7 @@ async function blocked(options: GatewayOptions = {}) {
   const h = new Harness();
   const [seed, server] = await h.pair();
   const url = 'wss://a/';
-  const gateways = new Map([[url, await createGateway(server, { url, ...options })]]);
+  const gateways = new Map([[url, await createGateway(server, { ...TRUSTING, url, ...options })]]);
   const leaf = await h.leaf(gateways);
   await h.within(leaf.join(), 1000);
   const member = await h.member({ tags: ['db'], metadata });

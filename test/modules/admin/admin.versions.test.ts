@@ -17,6 +17,7 @@ import { httpListener } from '../../../src/transport/http/listener.node.js';
 import { socketTransport } from '../../../src/transport/socket/socket.node.js';
 import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
+import { TRUSTING } from '../../support/trusting.js';
 import { describeReleases } from '../../system/versions/versions.js';
 
 const [OLD, NEW] = [1, 2].map((byte) => new Uint8Array(32).fill(byte)) as [Uint8Array, Uint8Array];
@@ -122,7 +123,7 @@ describe('access', () => {
 
   test('a gateway passes on no admin frame, and leaves have no admin', async () => {
     const [member] = await start(1, () => ({ ...KEYLESS, allowAdminWithoutKey: true }));
-    const gateway = keep(await createGateway(member, { listen: webSocketListener({ bind }) }));
+    const gateway = keep(await createGateway(member, { ...TRUSTING, listen: webSocketListener({ bind }) }));
     const transport = webSocketTransport({ gateways: [gateway.url] });
     const leaf = keep(await createCluster({ transport }));
     await leaf.waitFor({ members: 2 });

@@ -9,6 +9,7 @@ import {
   type Lease,
 } from '../../../src/modules/election/index.js';
 import { Harness } from '../../support/cluster-harness.js';
+import { TRUSTING } from '../../support/trusting.js';
 
 interface Told {
   election: Election;
@@ -173,7 +174,7 @@ test('a leaf refused by its gateway is not expelled', async () => {
   const harness = new Harness();
   const [members, all] = await electionOf(harness);
   const send = (_: Member, { type }: LeafMessage) => type !== 96 && type !== 97;
-  const gateway = await createGateway(members[0] as Cluster, { url: 'wss://a/', policy: { send } });
+  const gateway = await createGateway(members[0] as Cluster, { ...TRUSTING, url: 'wss://a/', policy: { send } });
   const leaf = await harness.leaf(new Map([['wss://a/', gateway]]));
   await harness.within(leaf.join(), 5000);
   const page = await take(harness, leaf);
@@ -203,7 +204,7 @@ test('a leaf observes, and can lead as a voter', async () => {
   });
   const [members, all] = await electionOf(harness, (i) => ({ storage: storage(`m${i}`), eligible }));
   const gateways = new Map<string, Gateway>();
-  gateways.set('wss://a/', await createGateway(members[0] as Cluster, { url: 'wss://a/' }));
+  gateways.set('wss://a/', await createGateway(members[0] as Cluster, { ...TRUSTING, url: 'wss://a/' }));
   const leaf = await harness.leaf(gateways, { metadata: { name: 'Leaf' } });
   await harness.within(leaf.join(), 5000);
   const page = await take(harness, leaf, { storage: storage('leaf') });
@@ -247,7 +248,7 @@ test('notifies late handlers of a sole voter’s leadership', async () => {
 test('an election accepts no commands', async () => {
   const harness = new Harness();
   const [members, all] = await electionOf(harness);
-  const gateway = await createGateway(members[0] as Cluster, { url: 'wss://a/' });
+  const gateway = await createGateway(members[0] as Cluster, { ...TRUSTING, url: 'wss://a/' });
   const leaf = await harness.leaf(new Map([['wss://a/', gateway]]));
   await harness.within(leaf.join(), 5000);
   await harness.clock.advance(1000);

@@ -387,7 +387,10 @@ test('groups work on leaves, even when their identity changes', async () => {
   );
   const gateways = new Map<string, Gateway>();
   const id = '0192f0c1-2d3e-7a4b-8c5d-6e7f8a9b0c1d';
-  gateways.set('wss://a/', await createGateway(ada, { url: 'wss://a/', authorize: () => ({ id, tags: ['page'] }) }));
+  gateways.set(
+    'wss://a/',
+    await createGateway(ada, { expose: '*', url: 'wss://a/', authorize: () => ({ id, tags: ['page'] }) }),
+  );
   const leaf = await harness.leaf(gateways, named('Leaf', { zone: 'eu' }));
   const before = leaf.id;
   const zone = createGroup(leaf, { where: { zone: 'eu' } });

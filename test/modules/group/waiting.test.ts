@@ -158,7 +158,7 @@ test('a refusing member is asked once, and others are awaited', async () => {
   const asked: unknown[] = [];
   const send = (_: unknown, { to }: { to?: { id: string } | undefined }): boolean =>
     to?.id !== w.servers[0].cluster.id || !asked.push(to);
-  const w = await clientWorld(2, { expose: [work], policy: { send } }, { tags: ['worker'] });
+  const w = await clientWorld(2, { expose: [work, { leaves: 'none' }], policy: { send } }, { tags: ['worker'] });
   const group = createGroup((await w.leaf('ada')).leaf, { tag: 'worker' });
   const responses = Promise.all(range(2).map(() => group.requestAny(work, 1, WAIT)));
   await w.h.clock.advance(2000);
@@ -167,7 +167,7 @@ test('a refusing member is asked once, and others are awaited', async () => {
 });
 
 test("a waiting call never runs as a leaf's next user", async () => {
-  const w = await clientWorld(1, { expose: [work] }, { tags: ['worker'] });
+  const w = await clientWorld(1, { expose: [work, { leaves: 'none' }] }, { tags: ['worker'] });
   const users: unknown[] = [];
   let user = 'ada';
   const { leaf } = await openLeaf(w, async () => user);
@@ -186,7 +186,7 @@ test("a waiting call never runs as a leaf's next user", async () => {
 });
 
 test("waitMs outlasts timeoutMs during a leaf's first connection", async () => {
-  const w = await clientWorld(1, { expose: [work] }, { tags: ['worker'] });
+  const w = await clientWorld(1, { expose: [work, { leaves: 'none' }] }, { tags: ['worker'] });
   w.servers[0].cluster.handle(work, () => 'done');
   const { leaf } = await openLeaf(w, () => new Promise((resolve) => w.h.clock.schedule(2000, () => resolve('ada'))));
   leaf.join().catch(() => {});

@@ -7,6 +7,7 @@ import { createLocks, type Lock, type Locks } from '../../../src/modules/lock/in
 import type { QuorumStorage } from '../../../src/modules/quorum/index.js';
 import { Random } from '../../../src/protocol/random.js';
 import { Harness } from '../../support/cluster-harness.js';
+import { TRUSTING } from '../../support/trusting.js';
 import { LEASE_MS, stage, TTL_MS, VOTERS, watch } from './members.js';
 
 describe('normal operation', () => {
@@ -507,7 +508,7 @@ describe('leaves', () => {
     const { harness, clusters, locks, on } = await stage();
     const [ada] = locks as [Locks];
     const gateways = new Map<string, Gateway>();
-    gateways.set('wss://a/', await createGateway(clusters[1] as Cluster, { url: 'wss://a/' }));
+    gateways.set('wss://a/', await createGateway(clusters[1] as Cluster, { ...TRUSTING, url: 'wss://a/' }));
     const leaf = await harness.leaf(gateways);
     await harness.within(leaf.join(), 5000);
     const page = await on(leaf);
@@ -535,7 +536,7 @@ describe('leaves', () => {
     const { harness, clusters, locks, on } = await stage();
     let isMute = false;
     const policy = { send: () => !isMute };
-    const gateway = await createGateway(clusters[1] as Cluster, { url: 'wss://a/', policy });
+    const gateway = await createGateway(clusters[1] as Cluster, { ...TRUSTING, url: 'wss://a/', policy });
     const leaf = await harness.leaf(new Map([['wss://a/', gateway]]));
     await harness.within(leaf.join(), 5000);
     const lock = await harness.within((await on(leaf)).acquire('a'), 5000);
@@ -553,6 +554,7 @@ describe('leaves', () => {
     const { harness, clusters, locks, on } = await stage();
     const [ada] = locks as [Locks];
     const gateway = await createGateway(clusters[1] as Cluster, {
+      ...TRUSTING,
       url: 'wss://a/',
       policy: {
         send: (leaf, { type }) => type !== 96 && type !== 100 && (type !== 97 || leaf.tags.includes('clerk')),

@@ -4,6 +4,7 @@ import { createGateway } from '../../../src/gateway/gateway.js';
 import type { Cluster } from '../../../src/index.js';
 import type { Lock, Locks } from '../../../src/modules/lock/index.js';
 import { createQuorum } from '../../../src/modules/quorum/index.js';
+import { TRUSTING } from '../../support/trusting.js';
 import { LEASE_MS, stage, VOTERS, watch } from './members.js';
 
 /** Eve, who is no voter, and Ada, who has lock `a`. */
@@ -14,7 +15,7 @@ async function eve(kind: 'a member' | 'a leaf') {
   let cluster = clusters[3] as Cluster;
   if (kind === 'a leaf') {
     cluster = await harness.leaf(
-      new Map([['wss://a/', await createGateway(clusters[1] as Cluster, { url: 'wss://a/' })]]),
+      new Map([['wss://a/', await createGateway(clusters[1] as Cluster, { ...TRUSTING, url: 'wss://a/' })]]),
     );
     await harness.within(cluster.join(), 5000);
   } else await harness.within((locks[3] as Locks).close(), 2000);

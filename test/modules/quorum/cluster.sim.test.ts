@@ -5,6 +5,7 @@ import type { Cluster } from '../../../src/index.js';
 import type { LeaseClock } from '../../../src/modules/quorum/clock.js';
 import type { QuorumStorage } from '../../../src/modules/quorum/index.js';
 import { Harness, settled } from '../../support/cluster-harness.js';
+import { TRUSTING } from '../../support/trusting.js';
 import { leaderOf, led, quorumOf, type WordsMember, type WordsQuorum } from './words.js';
 
 test('a non-voter finds the leader, proposes and queries', async () => {
@@ -270,7 +271,7 @@ test('ignores invalid snapshots and messages from non-voting leaves', async () =
   const members = await harness.members(4);
   const quorums: WordsMember[] = [];
   for (const member of members.slice(0, 3)) quorums.push(await quorumOf(harness, member));
-  const gateway = await createGateway(members[0] as Cluster, { url: 'wss://a/' });
+  const gateway = await createGateway(members[0] as Cluster, { ...TRUSTING, url: 'wss://a/' });
   const leaf = await harness.leaf(new Map([['wss://a/', gateway]]));
   await harness.within(leaf.join(), 5000);
   await harness.until(() => leaderOf(quorums) !== undefined, 3000);

@@ -4,6 +4,7 @@ import { createGateway } from '../../../src/gateway/gateway.js';
 import type { Cluster } from '../../../src/index.js';
 import { refusal } from '../../../src/modules/quorum/requests.js';
 import { Harness, recorder } from '../../support/cluster-harness.js';
+import { TRUSTING } from '../../support/trusting.js';
 import { leaderOf, led, quorumOf, type WordsMember } from './words.js';
 
 const broken = (text: string) => () => {
@@ -142,7 +143,7 @@ test('a disk that fails stops its voter, with the cause in the log', async () =>
 test('accepts checks leaf queries, or all as an object', async () => {
   const harness = new Harness();
   const members = await harness.members(3);
-  const gateway = await createGateway(members[0] as Cluster, { url: 'wss://a/' });
+  const gateway = await createGateway(members[0] as Cluster, { ...TRUSTING, url: 'wss://a/' });
   const leaf = await harness.leaf(new Map([['wss://a/', gateway]]));
   await harness.within(leaf.join(), 5000);
   const isNoPage = (_: unknown, from: { via?: unknown }) => from.via === undefined;

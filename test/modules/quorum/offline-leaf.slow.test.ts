@@ -21,7 +21,7 @@ test('an offline leaf does not blame the voters', async () => {
   const world = deployment();
   const { harness, start, voters } = world;
   const { cluster } = await start();
-  const gateway = await createGateway(cluster, { url, expose });
+  const gateway = await createGateway(cluster, { authorize: () => true, url, expose });
   const gateways = new Map([[url, gateway]]);
   const { leaf, locks, ofVoters } = await tab(world, gateways, voters);
   await harness.within(leaf.join(), 5000);
@@ -34,7 +34,7 @@ test('an offline leaf does not blame the voters', async () => {
     /this leaf is not connected$/,
   );
 
-  gateways.set(url, await createGateway(cluster, { url, expose }));
+  gateways.set(url, await createGateway(cluster, { authorize: () => true, url, expose }));
   await harness.until(() => leaf.status === 'connected', 60_000);
   await harness.within(locks.acquire('b'), 10_000);
   expect(ofVoters()).toEqual([]);
@@ -53,7 +53,7 @@ test('a connected leaf reports silent voters without advising recovery', async (
   const world = deployment();
   const { harness, start, member, voters } = world;
   const [voter, edge] = [await start(), await member({ tags: [] }, false)];
-  const gateways = new Map([[url, await createGateway(edge.cluster, { url, expose })]]);
+  const gateways = new Map([[url, await createGateway(edge.cluster, { authorize: () => true, url, expose })]]);
   const { leaf, locks, ofVoters } = await tab(world, gateways, voters);
   await harness.within(leaf.join(), 5000);
   await harness.within(locks.acquire('a'), 5000);

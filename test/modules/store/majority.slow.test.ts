@@ -5,6 +5,7 @@ import type { Cluster } from '../../../src/index.js';
 import { ReplicaSet } from '../../../src/modules/store/replica-set.js';
 import type { Store, StoredChange } from '../../../src/modules/store/store.js';
 import { Harness } from '../../support/cluster-harness.js';
+import { TRUSTING } from '../../support/trusting.js';
 import { closeStores, storeOn } from './open-stores.js';
 
 closeStores();
@@ -136,7 +137,7 @@ test('leaves count only if no full member does', async () => {
     const h = new Harness();
     const members = await h.members(2);
     const [first] = members as [Cluster, Cluster];
-    const gateways = new Map([['wss://a/', await createGateway(first, { url: 'wss://a/' })]]);
+    const gateways = new Map([['wss://a/', await createGateway(first, { ...TRUSTING, url: 'wss://a/' })]]);
     for (const member of keeps ? members : []) await storeOn(h, member);
     const leaves: Store[] = [];
     for (let i = 0; i < 5; i++) {

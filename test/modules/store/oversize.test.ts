@@ -159,6 +159,6 @@ test.each([
 ])('a gateway with %j and frames of %j warns of %j', async (options, limits, texts) => {
   const logger = recorder();
   const [, member] = await alone({ logger, limits });
-  await createGateway(member, { url: 'wss://a/', expose, ...options });
+  await createGateway(member, { authorize: () => true, url: 'wss://a/', expose, ...options });
   expect(warnings(logger)).toEqual(texts.map((text) => expect.stringContaining(text)));
 });

@@ -30,7 +30,11 @@ export async function visitor(errorMs: number) {
   const wall = clockAt(errorMs, () => h.clock.now() - sleptMs);
   const member = await h.member({ preset: 'wan' });
   const server = await createStore(member, { clock: serverWall });
-  const gateway = await createGateway(member, { url: URL, expose: [READ, { store: 'default', write: true }] });
+  const gateway = await createGateway(member, {
+    authorize: () => true,
+    url: URL,
+    expose: [READ, { store: 'default', write: true }],
+  });
   member.handle(READ, ({ data }) => server.get(data) ?? null);
   const saved: StoredChange[] = [];
   const owners: (StoreOwner | undefined)[] = [];

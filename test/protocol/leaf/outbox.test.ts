@@ -4,6 +4,7 @@ import { type ConnectionLimits, createGateway, type Gateway } from '../../../src
 import { type Cluster, defineMessage, defineRequest } from '../../../src/index.js';
 import { Harness, pair } from '../../support/cluster-harness.js';
 import type { PairSocket } from '../../support/socket-pair.js';
+import { TRUSTING } from '../../support/trusting.js';
 
 const chat = defineMessage<number>(129);
 const buy = defineRequest<string, boolean>(130);
@@ -17,7 +18,7 @@ const end = (call: Promise<unknown>) =>
 
 /** Connects a leaf to a new gateway on `member`, and returns it with its end of the socket. */
 async function pageOf(h: Harness, member: Cluster, limits: Partial<ConnectionLimits> = {}) {
-  const gateway = await createGateway(member, { url: 'wss://a/', limits });
+  const gateway = await createGateway(member, { ...TRUSTING, url: 'wss://a/', limits });
   let socket: PairSocket | undefined;
   const accept: Gateway['accept'] = (theirs, info) => {
     socket = (theirs as PairSocket).peer;
@@ -35,8 +36,8 @@ test('unconfirmed calls fail when the next gateway assigns another id', async ()
   let given = 0;
   const authorize = () => ({ id: `0190f0a0-0000-7000-8000-00000000000${++given}` });
   const gateways = new Map([
-    ['wss://a/', await createGateway(a as never, { url: 'wss://a/', authorize })],
-    ['wss://b/', await createGateway(b as never, { url: 'wss://b/', authorize })],
+    ['wss://a/', await createGateway(a as never, { expose: '*', url: 'wss://a/', authorize })],
+    ['wss://b/', await createGateway(b as never, { expose: '*', url: 'wss://b/', authorize })],
   ]);
   const leaf = await h.leaf(gateways);
   await h.within(leaf.join(), 5000);
@@ -49,7 +50,7 @@ test('unconfirmed calls fail when the next gateway assigns another id', async ()
 test('a failed request is not resent to the next gateway', async () => {
   const h = new Harness();
   const [a, b, c] = await h.members(3);
-  const first = await createGateway(a as never, { url: 'wss://a/' });
+  const first = await createGateway(a as never, { ...TRUSTING, url: 'wss://a/' });
   const gateways = new Map([['wss://a/', first]]);
   const leaf = await h.leaf(gateways);
   await h.within(leaf.join(), 5000);
@@ -59,7 +60,7 @@ test('a failed request is not resent to the next gateway', async () => {
   void a?.close();
   gateways.delete('wss://a/');
   expect(await h.within(call, 2000)).toBe('ERR_TIMEOUT');
-  gateways.set('wss://a/', await createGateway(b as never, { url: 'wss://a/' }));
+  gateways.set('wss://a/', await createGateway(b as never, { ...TRUSTING, url: 'wss://a/' }));
   await h.until(() => leaf.status === 'connected', 30_000);
   await h.within(leaf.broadcast(chat, 1), 5000);
   expect(bought).toEqual([]);

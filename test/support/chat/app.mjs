@@ -5,7 +5,11 @@ import { startServer } from 'isogossip/server';
 import { createStore } from 'isogossip/store';
 
 const [chat, save, look] = [defineMessage('chat'), defineRequest('save'), defineRequest('look')];
-export const server = await startServer({ expose: [chat, save, look], authorizeChannel: () => true });
+export const server = await startServer({
+  authorize: () => true,
+  expose: [chat, save, look],
+  authorizeChannel: () => true,
+});
 const { cluster } = server;
 const log = (event, fields) =>
   console.log(JSON.stringify({ event, member: cluster.id, loggedMs: Date.now(), ...fields }));

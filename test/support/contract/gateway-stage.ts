@@ -57,6 +57,7 @@ export async function startGatewayStage(
   const admissions = new Map<string, Asked>();
   const open = (member: Cluster, name: 'one' | 'two') =>
     createGateway(member, {
+      expose: '*',
       listen: listen(name),
       authorize: authorizeFor(admissions),
       origins: '*',

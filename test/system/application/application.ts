@@ -4,7 +4,7 @@
  */
 import { type Client, connect } from '../../../src/client/index.js';
 import { systemClock } from '../../../src/cluster/system-clock.js';
-import { createGateway, type Gateway, type GatewayInput } from '../../../src/gateway/gateway.js';
+import { createGateway, type Exposed, type Gateway, type GatewayInput } from '../../../src/gateway/gateway.js';
 import { createCluster as createLeaf } from '../../../src/index.browser.js';
 import { type Cluster, type ClusterOptions, createCluster, type Logger } from '../../../src/index.js';
 import { type Channels, createChannels } from '../../../src/modules/channel/index.js';
@@ -24,7 +24,7 @@ const SUSPICION_MS = 15_000;
 /** What the application does with one feature, and what it expects of it. */
 export interface Workload {
   /** What browsers may use. */
-  readonly expose?: GatewayInput['expose'];
+  readonly expose?: readonly Exposed[];
   readonly gatewayOptions?: GatewayInput;
   /** Runs in each server and leaf, right after `createCluster`. */
   member?(member: Member): unknown;
@@ -287,7 +287,7 @@ export class Application {
       server.gateway = await createGateway(cluster, {
         url: GATEWAY_URL,
         channels: server.channels,
-        expose: this.workloads.flatMap(({ expose = [] }) => expose),
+        expose: [{ leaves: 'none' }, ...this.workloads.flatMap(({ expose = [] }) => expose)],
         authorize: ({ ticket }) => ({ user: ticket }),
         authorizeChannel: () => true,
         ...Object.assign({}, ...this.workloads.map(({ gatewayOptions }) => gatewayOptions)),

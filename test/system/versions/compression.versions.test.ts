@@ -15,6 +15,7 @@ await describeReleases('compression', (released) => {
     const served = server['.'].defineRequest<string, string>(200);
     cluster.handle(served, ({ data }) => data);
     const { url } = await server['./gateway'].createGateway(cluster, {
+      authorize: () => true,
       listen: server['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' }),
       expose: [served],
     });

@@ -3,6 +3,7 @@ import { afterEach, expect, test, vi } from 'vitest';
 import type { GatewayOptions } from '../../../src/gateway/gateway.js';
 import { type Cluster, defineMessage, defineRequest } from '../../../src/index.js';
 import { code } from '../../support/cluster-harness.js';
+import { trusting } from '../../support/trusting.js';
 import { describeReleases, today, type Version } from './versions.js';
 
 const open: Cluster[] = [];
@@ -25,7 +26,7 @@ async function server(version: Version, seed?: Cluster): Promise<Cluster> {
 
 function gatewayAt(version: Version, member: Cluster, options: GatewayOptions = {}) {
   const listen = version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
-  return version['./gateway'].createGateway(member, { listen, ...options });
+  return version['./gateway'].createGateway(member, { ...trusting(version), listen, ...options });
 }
 
 async function leafOf(version: Version, url: string): Promise<Cluster> {
@@ -70,7 +71,7 @@ await describeReleases('gateways', (released) => {
     const old = await server(released, a);
     let admissions = 0;
     const authorize = () => admissions < 2 && { user: 'ada', expiresAt: Date.now() + (admissions++ ? 60_000 : 1500) };
-    const gateway = await gatewayAt(today, a, { expose: [], authorize });
+    const gateway = await gatewayAt(today, a, { expose: [{ leaves: 'none' }], authorize });
     const leaf = await leafOf(released, gateway.url);
     const other = await leafOf(today, (await gatewayAt(released, old)).url);
     await soon(() => expect([admissions, a.member(other.id)?.state]).toEqual([2, 'alive']));

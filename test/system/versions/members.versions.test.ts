@@ -9,6 +9,7 @@ import type { Locks } from '../../../src/modules/lock/index.js';
 import type { Store } from '../../../src/modules/store/store.js';
 import { untilEvent } from '../../support/contract/until.js';
 import { freePort } from '../../support/io/free-port.js';
+import { trusting } from '../../support/trusting.js';
 import { bothWays, describeReleases, today, type Version } from './versions.js';
 
 const closing: (() => unknown)[] = [];
@@ -53,7 +54,7 @@ async function startLeaf(version: Version, gateway: string): Promise<Talker> {
 
 async function openGateway({ version, cluster }: Talker): Promise<string> {
   const listen = version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
-  return (await version['./gateway'].createGateway(cluster, { listen })).url;
+  return (await version['./gateway'].createGateway(cluster, { ...trusting(version), listen })).url;
 }
 
 const clustersOf = (all: readonly Talker[]) => all.map(({ cluster }) => cluster);

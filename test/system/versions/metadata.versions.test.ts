@@ -2,6 +2,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { type Cluster, defineRequest } from '../../../src/index.js';
 import { untilEvent } from '../../support/contract/until.js';
+import { trusting } from '../../support/trusting.js';
 import { bothWays, describeReleases, today, type Version } from './versions.js';
 
 const open: Cluster[] = [];
@@ -32,7 +33,7 @@ await describeReleases('large metadata', (released) => {
       const server = await start(version);
       await server.join(seed.address);
       const listen = version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
-      const { url } = await version['./gateway'].createGateway(server, { listen });
+      const { url } = await version['./gateway'].createGateway(server, { ...trusting(version), listen });
       await (await start(version === today ? released : today, url)).join();
     }
     const last = await start(today);

@@ -16,6 +16,7 @@ async function setUp(own: Version, other: Version, exposed: unknown) {
   const [server, member] = [await start(own), await start(other)];
   await member.join(server.address);
   const { url } = await own['./gateway'].createGateway(server, {
+    authorize: () => true,
     listen: own['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' }),
     expose: [exposed as never],
   });

@@ -18,6 +18,7 @@ await describeReleases('streams and shared state', (released) => {
       yield* [1, 2];
     });
     const { url } = await own['./gateway'].createGateway(server, {
+      authorize: () => true,
       listen: own['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' }),
       channels: own['./channels'].createChannels(server),
       expose: [served],

@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { defineMessage } from '../../../src/index.js';
 import { throttle } from '../../support/io/throttle.js';
+import { trusting } from '../../support/trusting.js';
 import { describeReleases, today, type Version } from './versions.js';
 
 const file = defineMessage<Uint8Array>(129);
@@ -11,7 +12,7 @@ async function connect(ofGateway: Version, ofLeaf: Version, bytesPerS: number) {
     transport: ofGateway['./transport/socket'].socketTransport({ bind: '127.0.0.1:0' }),
   });
   const listen = ofGateway['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
-  const gateway = await ofGateway['./gateway'].createGateway(server, { listen });
+  const gateway = await ofGateway['./gateway'].createGateway(server, { ...trusting(ofGateway), listen });
   const proxy = await throttle(() => Number(new URL(gateway.url).port), bytesPerS);
   const transport = ofLeaf['./transport/websocket'].webSocketTransport({ gateways: [`ws://${proxy.address}/`] });
   const leaf = await ofLeaf['.'].createCluster({ transport });

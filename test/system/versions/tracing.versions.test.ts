@@ -44,6 +44,7 @@ await describeReleases('tracing', (released) => {
     expect(contexts).toEqual(['trace', 'trace', 'trace']);
 
     const { url } = await released['./gateway'].createGateway(old.cluster, {
+      authorize: () => true,
       listen: released['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' }),
       channels: hubs[0] as typeof channels,
       expose: [note, echo, tokens],

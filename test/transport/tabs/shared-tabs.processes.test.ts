@@ -11,6 +11,7 @@ import { webSocketListener } from '../../../src/transport/websocket/listener.nod
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
 import { FakeOrigin, type FakeTab } from '../../support/fake-tabs.js';
 import { after } from '../../support/io/websocket-peers.js';
+import { TRUSTING } from '../../support/trusting.js';
 
 /** Waits for a membership condition, driven by events, until the test times out. */
 async function sees(cluster: Cluster, condition: () => boolean): Promise<void> {
@@ -30,7 +31,11 @@ const alive = (cluster: Cluster, ...ids: string[]) =>
 async function gatewayWith(options: Parameters<typeof createGateway>[1] = {}) {
   const member = await createCluster({ transport: createMemoryNetwork().transport(), preset: 'local' });
   after(() => member.leave());
-  const gateway = await createGateway(member, { listen: webSocketListener({ bind: '127.0.0.1:0' }), ...options });
+  const gateway = await createGateway(member, {
+    ...TRUSTING,
+    listen: webSocketListener({ bind: '127.0.0.1:0' }),
+    ...options,
+  });
   return { member, gateway };
 }
 

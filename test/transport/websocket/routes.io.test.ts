@@ -12,6 +12,7 @@ import { createMemoryNetwork } from '../../../src/transport/memory.js';
 import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
 import { type WebSocketListenContext, webSocketTransport } from '../../../src/transport/websocket/websocket.js';
 import { after, outcome, rawClient, rawServer } from '../../support/io/websocket-peers.js';
+import { TRUSTING } from '../../support/trusting.js';
 
 async function startServer(): Promise<Server> {
   const server = createServer().listen(0, '127.0.0.1');
@@ -66,7 +67,7 @@ async function reloaded(): Promise<typeof webSocketListener> {
 async function startGateway(options: GatewayOptions) {
   const cluster = await createCluster({ transport: createMemoryNetwork().transport() });
   after(() => cluster.close());
-  return { cluster, gateway: await createGateway(cluster, options) };
+  return { cluster, gateway: await createGateway(cluster, { ...TRUSTING, ...options }) };
 }
 
 test('three listeners serve their paths and reject all others once', async () => {
@@ -204,7 +205,7 @@ test('a gateway warns of a port that browsers block', async () => {
   const logger = { debug() {}, info() {}, warn, error() {} };
   const cluster = await createCluster({ transport: createMemoryNetwork().transport(), logger });
   after(() => cluster.close());
-  await createGateway(cluster, { url: 'wss://a.test:5060/' });
+  await createGateway(cluster, { ...TRUSTING, url: 'wss://a.test:5060/' });
   expect(warn.mock.calls.join()).toContain('port 5060');
 });
 

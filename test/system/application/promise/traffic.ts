@@ -1,6 +1,6 @@
 /** Every process sends and subscribes through the public API. This records what was accepted, received and reported. */
 import type { Subscription } from '../../../../src/client/index.js';
-import type { GatewayInput } from '../../../../src/gateway/gateway.js';
+import type { Exposed, GatewayInput } from '../../../../src/gateway/gateway.js';
 import { defineMessage, defineRequest } from '../../../../src/index.js';
 import { createChannels } from '../../../../src/modules/channel/index.js';
 import { type Application, type Browser, Member, type Process, Server, sleep, type Workload } from '../application.js';
@@ -58,7 +58,7 @@ function userOf(browser: Process): string {
 }
 
 export class Traffic implements Workload {
-  readonly expose: NonNullable<GatewayInput['expose']>;
+  readonly expose: readonly Exposed[];
   readonly gatewayOptions: GatewayInput;
   readonly sent: Sent[] = [];
   readonly subscribers: Subscriber[] = [];

@@ -1,6 +1,6 @@
 /** The servers and tabs of a browser's day use the public API. This records each call, arrival and report. */
 import type { Subscription } from '../../../../../src/client/index.js';
-import type { GatewayInput } from '../../../../../src/gateway/gateway.js';
+import type { Exposed, GatewayInput } from '../../../../../src/gateway/gateway.js';
 import { defineMessage, defineRequest, type GossipError } from '../../../../../src/index.js';
 import { createChannels } from '../../../../../src/modules/channel/index.js';
 import { type Application, type Browser, Member, type Process, Server, type Workload } from '../../application.js';
@@ -43,7 +43,7 @@ export interface Report {
 }
 
 export class Ledger implements Workload {
-  readonly expose: NonNullable<GatewayInput['expose']> = [
+  readonly expose: readonly Exposed[] = [
     TYPES.channel,
     QUESTION,
     { message: TYPES.sendToUser, receiveOnly: true },
