@@ -42,6 +42,7 @@ export async function measureCompression({ jsonBytes }) {
   const server = await startServer({
     compressor: deflate(),
     logger: {},
+    authorize: () => true,
     authorizeChannel: () => ({ read: true }),
     snapshot: () => rows,
     sharedState: () => ({ entries: () => byId.entries(), watch: () => () => {} }),

@@ -9,7 +9,11 @@ import { socketTransport } from '../src/transport/socket/socket.node.js';
 import { webSocketListener } from '../src/transport/websocket/listener.node.js';
 
 const cluster = await createCluster({ transport: socketTransport({ bind: '127.0.0.1:0' }), metadata: { n: 0 } });
-const gateway = await createGateway(cluster, { listen: webSocketListener({ bind: '127.0.0.1:0' }) });
+const gateway = await createGateway(cluster, {
+  listen: webSocketListener({ bind: '127.0.0.1:0' }),
+  authorize: () => true,
+  expose: '*',
+});
 
 function measure() {
   (globalThis as { gc?: () => void }).gc?.();

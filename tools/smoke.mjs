@@ -61,7 +61,7 @@ const steps = {
 
   async 'a channel over WebSocket'() {
     const news = defineMessage('news');
-    const server = await startServer({ env: {}, expose: [news], authorizeChannel: () => true });
+    const server = await startServer({ env: {}, authorize: () => true, expose: [news], authorizeChannel: () => true });
     const http = createServer();
     server.attach(http);
     await once(http.listen(0, '127.0.0.1'), 'listening');

@@ -10,6 +10,7 @@ const echo = defineRequest('echo');
 const server = await startServer({
   metadata: { name: 'deno' },
   compressor: deflate(), // for the members and browsers that have it too
+  authorize: () => true, // the lobby and the echo are public; check your login here
   authorizeChannel: (_from, name) => name === 'lobby',
   expose: [echo, { message: defineMessage('chat'), broadcast: true }], // browsers may do only this
 });

@@ -14,7 +14,6 @@ const log = (event, fields) => console.log(JSON.stringify({ event, ...fields }))
 // Reads the ISOGOSSIP_* variables.
 const server = await startServer({
   tags: ['shop'],
-  authorize: () => 'this service admits no browsers',
   // Safe only if an address leaves ISOGOSSIP_JOIN after its process has ended, as in the Kubernetes manifests.
   autoRecover: AUTO_RECOVER === 'true',
   // Finds the cluster after a restart even if the seeds are gone.

@@ -67,9 +67,10 @@ export function startEditor(origins: string[]): Promise<Server> {
   const bytes = schema<Uint8Array>((value) => value instanceof Uint8Array);
   return startServer({
     origins,
+    // The document is public: everybody may edit it. Check your login here, and the user in `authorizeChannel`.
+    authorize: () => true,
     expose: [defineMessage('yjs.update', bytes)],
     presence: schema(only({ id: count, state: optional(state) })),
-    // Everyone may edit. Add `authorize`, and check the user here, before you listen beyond loopback.
     authorizeChannel: (_from, name) => name === CHANNEL,
     snapshot: async (_from, name) => Y.encodeStateAsUpdate(await db.load(name)),
     // An update is saved before anyone receives it. After a failover it may be saved twice, which does no harm.

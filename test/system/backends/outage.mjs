@@ -10,7 +10,7 @@ const [chat, notice, news] = ['chat', 'notice', 'news'].map((name) => defineMess
 const server = await startServer({
   authorize: () => ({ user: 'ada' }),
   authorizeChannel: () => true,
-  expose: [chat, notice, news],
+  expose: [chat, notice, news, { leaves: 'none' }],
 });
 const http = createServer((_request, response) => response.end());
 server.attach(http);

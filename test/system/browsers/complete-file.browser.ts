@@ -48,6 +48,7 @@ beforeAll(async () => {
   const countdown = defineStream<void, number>('countdown');
   server = await startServer({
     compressor: deflate(),
+    authorize: () => true,
     expose: [defineMessage('chat'), countdown, { store: 'board' }],
     authorizeChannel: () => true,
   });

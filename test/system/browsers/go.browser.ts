@@ -45,7 +45,11 @@ describeWithGo('a tab beside Go', () => {
     await cluster.join(go.address);
     const site = await openSite();
     cleanups.push(site.close);
-    const { url } = await createGateway(cluster, { listen: webSocketListener({ server: site.server }) });
+    const { url } = await createGateway(cluster, {
+      listen: webSocketListener({ server: site.server }),
+      authorize: () => true,
+      expose: '*',
+    });
 
     const page = await browser.newPage();
     cleanups.push(() => page.close());

@@ -39,7 +39,15 @@ export async function openWorld(options: Partial<GatewayOptions> = {}, memberOpt
   first = a.address;
   const [b, observer] = [await member(), await member()];
   const listen = webSocketListener({ bind: '127.0.0.1:0' });
-  const start = (one: Cluster) => createGateway(one, { listen, origins: '*', pingIntervalMs: PING_MS, ...options });
+  const start = (one: Cluster) =>
+    createGateway(one, {
+      listen,
+      authorize: () => true,
+      expose: '*',
+      origins: '*',
+      pingIntervalMs: PING_MS,
+      ...options,
+    });
   const gateways = [await start(a), await start(b)] as const;
   const seen: Seen[] = [];
   for (const type of ['joined', 'state', 'left', 'removed'] as const) {

@@ -31,6 +31,8 @@ async function members(): Promise<{ clusters: Cluster[]; locks: Locks[]; voters:
       const { url } = await createGateway(cluster, {
         listen: webSocketListener({ bind: '127.0.0.1:0' }),
         origins: '*',
+        authorize: () => true,
+        expose: '*',
       });
       gateways.push(url);
     }

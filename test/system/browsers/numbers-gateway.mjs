@@ -8,5 +8,10 @@ const member = await createCluster({
   transport: socketTransport({ bind: '127.0.0.1:0' }),
   join: process.argv.slice(2),
 });
-const { url } = await createGateway(member, { listen: webSocketListener({ bind: '127.0.0.1:0' }), origins: '*' });
+const { url } = await createGateway(member, {
+  listen: webSocketListener({ bind: '127.0.0.1:0' }),
+  origins: '*',
+  authorize: () => true,
+  expose: '*',
+});
 console.log(`gateway ${member.id} at ${url}`);

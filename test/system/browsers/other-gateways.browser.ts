@@ -20,7 +20,7 @@ const IMPORTS = `
 import { createCluster } from 'isogossip';
 import { createGateway } from 'isogossip/gateway';
 import { createMemoryNetwork } from 'isogossip/transport/memory';
-const start = async (url) => createGateway(await createCluster({ transport: createMemoryNetwork().transport() }), { url, origins: '*' });
+const start = async (url) => createGateway(await createCluster({ transport: createMemoryNetwork().transport() }), { url, origins: '*', authorize: () => true, expose: '*' });
 `;
 
 const inDeno = (selects: boolean) => (port: number) =>

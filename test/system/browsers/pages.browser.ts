@@ -81,6 +81,8 @@ async function chats(files: ReadonlyMap<string, string>, policy?: string): Promi
   gateway = await createGateway(cluster, {
     listen: webSocketListener({ bind: '127.0.0.1:0' }),
     origins: [site.origin],
+    authorize: () => true,
+    expose: '*',
   });
   const heard = new Promise<string>((resolve) => {
     cluster.on(chat, ({ data }) => resolve(data));

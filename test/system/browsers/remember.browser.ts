@@ -23,6 +23,8 @@ test.each(Object.entries(visits))('a reloaded page in %s falls back to a remembe
     const { url } = await createGateway(member, {
       listen: webSocketListener({ bind: '127.0.0.1:0' }),
       origins: '*',
+      authorize: () => true,
+      expose: '*',
     });
     return { member, url };
   };

@@ -28,7 +28,7 @@ async function start(options) {
   const sign = defineRequest('sign');
   cluster.handle(sign, ({ data, from }) => data + from.user);
   const authorize = ({ cookies: { user } }) => !!user && { user };
-  return createGateway(cluster, { ...options, origins: '*', expose: [sign], authorize });
+  return createGateway(cluster, { ...options, origins: '*', expose: [sign, { leaves: 'none' }], authorize });
 }`;
 
 /** @param listener - defines `listen`. */

@@ -123,6 +123,8 @@ describe.each(Object.entries(browsers))('%s', (name, launch) => {
     let connections = 0;
     const listen = webSocketListener({ server: site.server, path: '/gateway' });
     const gateway = await createGateway(member, {
+      authorize: () => true,
+      expose: '*',
       listen: (listenContext) =>
         listen({
           ...listenContext,
@@ -158,6 +160,8 @@ describe.each(Object.entries(browsers))('%s', (name, launch) => {
     async (kind) => {
       const member = await createCluster({ transport: createMemoryNetwork().transport() });
       const gateway = await createGateway(member, {
+        authorize: () => true,
+        expose: '*',
         listen: webSocketListener({ server: site.server, path: '/gateway' }),
       });
       try {

@@ -20,7 +20,12 @@ async function deploy(browser: Browser, version: Version) {
   onTestFinished(() => cluster.close());
   const store = await version['./store'].createStore(cluster, { syncIntervalMs: 1000 });
   const expose = [{ store: 'default', write: true }];
-  const gateway = await version['./gateway'].createGateway(cluster, { listen: listen(), origins: '*', expose });
+  const gateway = await version['./gateway'].createGateway(cluster, {
+    listen: listen(),
+    origins: '*',
+    authorize: () => true,
+    expose,
+  });
   const siteOf = async (of: Version) => {
     const opened = await openPageSite(new URL('store-visitor-page.ts', import.meta.url), '', packageOf(of));
     onTestFinished(opened.close);

@@ -32,7 +32,12 @@ async function inNode(join?: string): Promise<{ cluster: Cluster; store: Store; 
   if (join) await cluster.join(join);
   const store = await createStore(cluster, { syncIntervalMs: 1000 });
   cleanups.push(() => store.close());
-  const { url } = await createGateway(cluster, { listen: webSocketListener({ bind: '127.0.0.1:0' }), origins: '*' });
+  const { url } = await createGateway(cluster, {
+    listen: webSocketListener({ bind: '127.0.0.1:0' }),
+    origins: '*',
+    authorize: () => true,
+    expose: '*',
+  });
   return { cluster, store, gateway: url };
 }
 

@@ -32,6 +32,7 @@ test.each([
     listen: webSocketListener({ bind: '127.0.0.1:0' }),
     origins: '*',
     channels: createChannels(server),
+    authorize: () => true,
     expose: [numbers],
   });
   const site = await openPageSite(new URL('streams-page.ts', import.meta.url));

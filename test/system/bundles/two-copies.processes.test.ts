@@ -20,7 +20,7 @@ const ask = required.defineRequest('ask');
 first.handle(ask, () => { throw new required.RequestError('NO', 'refused'); });
 const error = await second.request(first.id, ask, null).catch((thrown) => thrown);
 
-const gateway = await require('isogossip/gateway').createGateway(first, { url: 'ws://localhost/' });
+const gateway = await require('isogossip/gateway').createGateway(first, { url: 'ws://localhost/', expose: [] });
 await createStore(first, { name: 'imported' });
 const store = await require('isogossip/store').createStore(first, { name: 'required' });
 await store.set('key', 1);

@@ -205,7 +205,9 @@ describe('two replicas', () => {
   test('the store stays hidden if a gateway exposes it', async () => {
     const careless = await during(cluster.add());
     await during(openRooms(careless, TTL_MS));
-    gateways.push(await createGateway(careless, { url: 'ws://localhost/', expose: [{ store: 'rooms' }] }));
+    gateways.push(
+      await createGateway(careless, { url: 'ws://localhost/', authorize: () => true, expose: [{ store: 'rooms' }] }),
+    );
     const [ada, eve] = [await open('ada', 'red', 0), await addLeaf('eve', 'red', 2)];
     await during(eve.join());
     const store = await during(createStore(eve, { name: 'rooms' }), 10_000);

@@ -118,10 +118,10 @@ const COMMANDS = {
     wrongMs = seconds * 1000;
   },
   setKey: (hex: string) => cipher?.keyring.replace([Buffer.from(hex, 'hex')]),
-  /** Becomes a gateway without `expose`. */
+  /** Becomes a gateway that exposes everything. */
   openGateway: async () => {
     const { createGateway } = await import('isogossip/gateway');
-    await createGateway(cluster, { url: 'ws://gateway.test/' });
+    await createGateway(cluster, { url: 'ws://gateway.test/', authorize: () => true, expose: '*' });
   },
   join: (addresses: string[]) => cluster.join(addresses),
   broadcast: (text: string) => cluster.broadcast(word, text),

@@ -77,6 +77,7 @@ export class Loopback implements Scene {
     this.gateway = await createGateway(first.cluster, {
       listen: webSocketListener({ bind: '127.0.0.1:0' }),
       authorize: ({ ticket }) => ticket === TICKET,
+      expose: '*',
       // A history sends much faster than a real page.
       limits: { messagesPerS: 10_000 },
     });

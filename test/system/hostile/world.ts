@@ -94,7 +94,11 @@ export class World {
       });
     }
     const [first] = this.servers as [Server];
-    this.gateway = await createGateway(first.cluster, { url: GATEWAY, authorize: ({ ticket }) => ticket === TICKET });
+    this.gateway = await createGateway(first.cluster, {
+      url: GATEWAY,
+      authorize: ({ ticket }) => ticket === TICKET,
+      expose: '*',
+    });
     this.page = await this.leaf();
     this.pageStore = await createStore(this.page, { clock, random });
     // Generate every kind of normal traffic, so that it is recorded.

@@ -20,7 +20,7 @@ describeLeaves('two Go peers, a gateway and three leaves', () => {
       const port = await freePort();
       const gateway = await harness.startPeer({
         kind: 'iso',
-        args: [...args, '--gateway', `127.0.0.1:${port}`],
+        args: [...args, '--gateway', `127.0.0.1:${port}`, '--allow-anonymous', '--expose-all'],
         join: [go],
       });
       await waitForAllAlive([go, other, gateway]);

@@ -42,7 +42,7 @@ describeLeaves('leaves', () => {
     const port = await freePort();
     const gateway = await harness.startPeer({
       kind: 'iso',
-      args: [...args, ...ECHO, '--gateway', `127.0.0.1:${port}`],
+      args: [...args, ...ECHO, '--gateway', `127.0.0.1:${port}`, '--allow-anonymous', '--expose-all'],
       join,
     });
     return { gateway, url: `ws://127.0.0.1:${port}/` };

@@ -29,7 +29,7 @@ export class Member {
     context.blockConcurrencyWhile(async () => {
       this.#cluster = await createCluster({ transport: createMemoryNetwork().transport(), preset: 'local' });
       this.#cluster.handle(upper, ({ data }) => data.toUpperCase());
-      this.#gateway = await createGateway(this.#cluster, { url: env.URL });
+      this.#gateway = await createGateway(this.#cluster, { url: env.URL, authorize: () => true, expose: '*' });
       this.#sockets = hibernatingWebSockets(context, this.#gateway);
     });
   }

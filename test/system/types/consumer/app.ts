@@ -47,7 +47,7 @@ export async function gateway(url: string, key: Uint8Array<ArrayBuffer>): Promis
   });
   cluster.handle(sum, ({ data }) => data.a + data.b);
   try {
-    return await createGateway(cluster, { url });
+    return await createGateway(cluster, { url, expose: [] });
   } catch (error) {
     if (error instanceof GossipError && error.code === 'ERR_OPTION') await cluster.leave();
     throw error;

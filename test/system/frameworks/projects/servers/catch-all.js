@@ -42,7 +42,7 @@ const HOSTS = {
 
 const http = await HOSTS[process.argv[2]]();
 const hello = defineRequest('hello');
-const server = await startServer({ expose: [hello], env: {} });
+const server = await startServer({ authorize: () => true, expose: [hello], env: {} });
 server.cluster.handle(hello, () => 'gateway');
 server.attach(http);
 console.log(`port ${http.address().port}`);

@@ -71,7 +71,7 @@ const HOSTS = {
 
 const http = await HOSTS[process.argv[2]]();
 const hello = defineRequest('hello');
-const server = await startServer({ expose: [hello], env: {} });
+const server = await startServer({ authorize: () => true, expose: [hello], env: {} });
 server.cluster.handle(hello, () => 'gateway');
 console.log(`port ${http.address().port}`);
 for await (const line of createInterface({ input: process.stdin })) {
