@@ -3,7 +3,7 @@
  * has its data immediately, even offline. Only one tab may open a database at a time. A second tab
  * gets `ERR_STORAGE`, except on plain-http pages, which lack the Web Locks API needed to detect it.
  * If the browser or a script deletes the open database, the store logs a warning and saves all of
- * its data again with the next change.
+ * its data again with the next change. On a leaf, the database has a separate copy of the store for each user.
  */
 
 import { GossipError } from '../../base/errors.js';
@@ -86,7 +86,7 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
     if (owner) {
       const by = await done(connection.transaction('meta').objectStore('meta').get('by'));
       const found = by === last ? undefined : await readAll(connection);
-      if (found && found.put.size > 0) owner.found(found);
+      if (found) owner.found(found);
       last = by;
     }
     database = connection;

@@ -27,14 +27,14 @@ export class LastWrites {
   /** The last two parameters are those of `StoreHandover`. */
   constructor(
     private readonly host: Pick<ModuleHost, 'clock' | 'closed' | 'cluster'>,
-    private readonly replica: Replica,
+    private readonly store: { readonly replica: Replica },
     private readonly replicas: () => string[],
     private readonly isWithout: (response: unknown) => boolean,
   ) {}
 
   /** Resolves when each replica has the writes so far, or is silent, or soon after `signal` aborts. */
   confirm(signal: AbortSignal): Promise<unknown> {
-    const { writtenThrough, isPaused } = this.replica;
+    const { writtenThrough, isPaused } = this.store.replica;
     return Promise.all(isPaused ? [] : this.replicas().map((id) => this.#confirm(id, writtenThrough, signal)));
   }
 
@@ -52,7 +52,7 @@ export class LastWrites {
 
   async #round(id: string, peer: Peer): Promise<void> {
     const { clock, closed } = this.host;
-    const through = this.replica.writtenThrough;
+    const through = this.store.replica.writtenThrough;
     peer.silentSinceMs ??= clock.now();
     // A member without the store, or a gateway that refuses it, would respond in the same way again.
     const isDone = await this.#compare(id, through).catch(({ code }) =>
@@ -68,7 +68,7 @@ export class LastWrites {
   /** @returns whether the replica has all of the writes up to `through` that it can take. */
   async #compare(id: string, through: number): Promise<boolean> {
     const { cluster } = this.host;
-    const { replica } = this;
+    const { replica } = this.store;
     // Replicas ignore a leaf's request to fetch at once.
     const message = { ...replica.antiEntropy.comparison(id), ...(!isLeaf(cluster) && { z: through }) };
     const response = await cluster.request(id, QUERIES.compare, message, { timeoutMs: PULL_MS });

@@ -7,7 +7,6 @@ import type { WriteOptions } from './handles.js';
 import type { Input, Write } from './machine.js';
 import type { Saving } from './saving.js';
 import type { ShellContext } from './shell-context.js';
-import { closed } from './watch.js';
 
 /** How long after `beforeunload` writes are sent without delay. The user may cancel the navigation. */
 const UNLOADING_MS = 1000;
@@ -62,9 +61,9 @@ export class LocalWrites {
     else write?.resolve();
   }
 
-  /** Rejects the unsettled writes with `ERR_CLOSED`. */
-  close(): void {
-    for (const { reject } of this.#writes.values()) reject(closed());
+  /** Rejects the unsettled writes. */
+  rejectAll(error: GossipError): void {
+    for (const { reject } of this.#writes.values()) reject(error);
     this.#writes.clear();
   }
 

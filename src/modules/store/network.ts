@@ -2,7 +2,7 @@
 
 import { sleep } from '../../base/deadline.js';
 import { DENIED_TEXT, errorMessage } from '../../base/errors.js';
-import { type GatewayTime, gatewayTimeOf, isLeaf, sendUnless } from '../../cluster/module-host.js';
+import { type GatewayTime, gatewayTimeOf, isLeaf, leafUserOf, sendUnless } from '../../cluster/module-host.js';
 import type { GossipError, Member } from '../../index.js';
 import { PULL_MS } from './anti-entropy.js';
 import type { Download } from './download.js';
@@ -107,7 +107,9 @@ export class Network {
   request({ to, what, message, ref }: Extract<Effect, { type: 'ask' }>): void {
     if (this.store.life.isClosing) return;
     const compared = what === 'compare' && this.#showsSync(to) ? this.oversize?.comparing() : undefined;
+    const { replica } = this.store;
     const responded = (response: unknown) => {
+      if (replica !== this.store.replica) return;
       if (response && !isNoResponse(response)) compared?.((response as CompareResponse).p === undefined);
       if (what === 'compare' && response === undefined) this.download?.failed(to);
       else if (what === 'compare')
@@ -166,9 +168,13 @@ export class Network {
       void attempt(() => firstJoin.defer(message, sendEntries));
       return;
     }
-    if (drafts) {
-      const { leafClock } = this.store.replica;
-      const isWrong = (time: GatewayTime) => leafClock?.areWrong(drafts, time, this.store.host.clock.epochMs) ?? false;
+    const { cluster, host, replica } = this.store;
+    const user = this.saving.copies?.current.user ?? null;
+    if (drafts || (user !== null && !cluster.self.via)) {
+      // The leaf may be admitted as somebody else while the message is queued.
+      const isWrong = (time: GatewayTime) =>
+        (user !== null && user !== leafUserOf(cluster)) ||
+        (replica.leafClock?.areWrong(drafts ?? [], time, host.clock.epochMs) ?? false);
       const targets = byBroadcast
         ? [{ tag: tag ?? '' }]
         : receivers.flatMap((to) => (this.peers.mayReceive(to) ? { to } : []));

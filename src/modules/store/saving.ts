@@ -3,7 +3,9 @@
 import { DELAY_MS_MAX } from '../../base/clock.js';
 import { sleep } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
+import { isLeaf } from '../../cluster/module-host.js';
 import { hasBackend, logsOf } from '../backend-logs.js';
+import { COPIES_MAX, Copies, type Copy } from './copies.js';
 import type { DurableLog } from './durable.js';
 import type { EntryData } from './entry.js';
 import type { Input } from './machine.js';
@@ -16,12 +18,19 @@ import { WriteBehind } from './write-behind.js';
 /** How long a paused leaf waits for its storage to be read again. Source: guess, far above a usual read. */
 const REREAD_MS = 10_000;
 
+type Place = Omit<StorePersistence, 'open'>;
+
 /** The place is set at most once, while the store is opening. */
 export class Saving {
   /** Absent if the data is only in memory. */
   writeBehind: WriteBehind | undefined;
   /** Only a durable store has one. */
   log: DurableLog | undefined;
+  /** Only a leaf with a storage has them. */
+  copies: Copies | undefined;
+  #place: Place | undefined;
+  /** One for each copy that this store has had, because a copy's last changes may still wait. */
+  readonly #writers = new Map<Copy | undefined, WriteBehind>();
   /** A pause lasts until then, because another page may have re-dated the drafts already. */
   #rereadsUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -29,22 +38,66 @@ export class Saving {
 
   attachLog(log: DurableLog): void {
     this.log = log;
-    this.#saveTo(log);
+    this.#place = log;
+    this.#startSaving();
   }
 
-  /** Saves to an open persistence from now on, and restores what it has kept. */
-  attachPersistence(persistence: StorePersistence, kept: Awaited<ReturnType<StorePersistence['open']>>): void {
-    const { replica } = this.store;
-    this.#saveTo(persistence);
-    const changes = replica.leafClock ? [combined(kept)] : kept;
-    for (const change of changes) replica.handle(restoreInput(change), this.store.nowMs(), this.store.unixMs());
+  /** Opens a persistence, restores what it has kept, and saves to it from now on. */
+  async open(persistence: StorePersistence, snapshot: () => StoredChange): Promise<void> {
+    const copies = isLeaf(this.store.cluster) ? new Copies(persistence, snapshot) : undefined;
+    this.copies = copies;
+    const kept = await persistence.open(() => copies?.snapshot() ?? snapshot(), this.#owner());
+    this.#place = persistence;
+    const changes = copies ? [copies.load(combined(kept))] : kept;
+    this.#startSaving();
+    for (const change of changes) this.load(change);
+  }
+
+  /** Restores saved data in a replica that has no watchers yet. @throws GossipError `ERR_INVALID_DATA` */
+  load(change: StoredChange): void {
+    this.store.replica.handle(restoreInput(change), this.store.nowMs(), this.store.unixMs());
+  }
+
+  /**
+   * A gateway has admitted the leaf, so its storage continues with this user's copy.
+   * @param replace - gives the store a new replica with this data.
+   */
+  admitted(user: string | null, replace: (data: StoredChange) => void): void {
+    const { copies, store } = this;
+    if (!copies || copies.current.user === user) return;
+    if (copies.current.user === null && user !== null) {
+      const earlier = copies.adopt(user);
+      if (earlier) store.driver.dispatch(restoreInput(earlier));
+    } else {
+      const { data, hasDeleted } = copies.switchTo(user);
+      if (hasDeleted)
+        store.host.log(
+          'warn',
+          `its storage has copies for ${COPIES_MAX} users, so the oldest was deleted, with any unsent writes`,
+        );
+      this.#startSaving();
+      replace(data);
+    }
+    // Any save records the user.
+    this.writeBehind?.save(store.replica.seen.marks(true), [], store.replica.table.floor);
+  }
+
+  /** The changes that are not saved yet. */
+  get unsaved(): number {
+    return [...this.#writers.values()].reduce((sum, { unsaved }) => sum + unsaved, 0);
+  }
+
+  /** Tries once more to save the remaining changes, and closes the place. */
+  async close(): Promise<void> {
+    await Promise.all(Array.from(this.#writers.values(), (writer) => writer.finish()));
+    await this.#place?.close();
   }
 
   /** The callbacks for a persistence. */
-  owner(): StoreOwner {
+  #owner(): StoreOwner {
     return {
       warn: (text) => this.store.host.log('warn', text),
-      found: (change) => void this.store.driver.dispatch(restoreInput(change)),
+      found: (change) => void this.store.driver.dispatch(restoreInput(this.copies?.found(change) ?? change)),
       rereading: (done) => {
         this.#rereadsUntilMs = this.store.nowMs() + REREAD_MS;
         const end = () => {
@@ -66,11 +119,16 @@ export class Saving {
     return [`its data is only in memory, and is lost when all replicas stop; ${fix}`];
   }
 
-  #saveTo(place: Omit<StorePersistence, 'open'>): void {
-    const { name } = this.store.options;
-    this.writeBehind = new WriteBehind(place, this.store.host.clock.schedule, (error) => {
-      this.store.cluster.logger.error(`store "${name}" could not be saved, and will try again: ${errorMessage(error)}`);
-    });
+  #startSaving(): void {
+    const { cluster, host, options } = this.store;
+    const { copies } = this;
+    const place = this.#place as Place;
+    const copy = copies?.current;
+    const failed = (error: unknown) =>
+      cluster.logger.error(`store "${options.name}" could not be saved, and will try again: ${errorMessage(error)}`);
+    this.writeBehind =
+      this.#writers.get(copy) ?? new WriteBehind(copy ? copies.placeOf(copy) : place, host.clock.schedule, failed);
+    this.#writers.set(copy, this.writeBehind);
   }
 
   async eraseRegularly(): Promise<void> {

@@ -14,6 +14,7 @@ export interface ShellContext {
   readonly cluster: Cluster;
   readonly options: ResolvedStoreOptions;
   readonly host: ModuleHost<CounterOf<'store'>, GaugeOf<'store'>>;
+  /** A leaf's store may replace it, so do not keep it. */
   readonly replica: Replica;
   readonly driver: Driver<Input, Effect>;
   readonly life: Pick<LifeCycle, 'hasOpened' | 'isClosing' | 'signal'>;

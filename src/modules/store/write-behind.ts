@@ -39,7 +39,7 @@ export class WriteBehind {
   failed = 0;
 
   constructor(
-    private readonly place: Omit<StorePersistence, 'open'>,
+    private readonly place: Pick<StorePersistence, 'save' | 'eraseObsolete'>,
     private readonly later: (delayMs: number, run: () => void) => () => void,
     /** Called for the first of several failures in a row. */
     private readonly onFailure: (error: unknown) => void = () => {},
@@ -157,15 +157,14 @@ export class WriteBehind {
     this.#waiting.clear();
   }
 
-  /** Tries once more to save the remaining changes, and closes the persistence. */
-  async close(): Promise<void> {
+  /** Tries once more to save the remaining changes. */
+  async finish(): Promise<void> {
     this.#closing = true;
     // The store may be closed by a handler of a change. That change arrives here after this call.
     await undefined;
     // A save that waits after a failure is tried now, for the last time.
     this.#again();
     await this.#running;
-    await this.place.close();
   }
 }
 

@@ -145,5 +145,5 @@ test('callers that stop waiting for a broken disk are released', async () => {
     }
   });
   expect(retained).toBeLessThan(2 * MIB);
-  await writeBehind.close();
+  await writeBehind.finish();
 });
