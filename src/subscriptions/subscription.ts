@@ -49,7 +49,7 @@ export interface SubscriptionEvents {
 }
 
 /**
- * A subscription to one channel. Add handlers right after `await subscribe()`, before any other `await`.
+ * A subscription to one channel. Messages wait for its first handler, so add all handlers together.
  *
  * @example
  * ```ts
@@ -138,6 +138,8 @@ interface Listener {
 
 /** Memory of the messages that wait for handlers; beyond it there is a gap. Source: as for `cluster.on`. */
 const QUEUE_BYTES_MAX = 64 * 1024 * 1024;
+/** The same for those that wait for a subscription's first handler, which may never come. Source: guess. */
+const EARLY_BYTES_MAX = 256 * 1024;
 /** Memory of a queued message beside its payload. Source: estimate. */
 const ENTRY_BYTES = 256;
 /** An asynchronous schema holds up later messages for this long at most. Source: guess. */
@@ -145,6 +147,7 @@ const SCHEMA_MS = 10_000;
 /** Late messages cause one gap in this time, so that a writer cannot make everybody reload with each. Source: guess. */
 const LATE_GAP_MS = 5000;
 
+const bytesOf = (item: Queued) => ('event' in item ? 0 : item.payload.length + ENTRY_BYTES);
 const absent = (key: string): PresenceChange => ({ key, user: '', state: undefined });
 
 export class SubscriptionState {
@@ -166,6 +169,8 @@ export class SubscriptionState {
   #queue: Queued[] = [];
   /** The messages and gaps that wait for a snapshot. */
   #held: Queued[] | undefined;
+  /** The messages and gaps that wait for the first handler; absent once there was one. */
+  #early: { items: Queued[]; bytes: number } | undefined = { items: [], bytes: 0 };
   /** The part of the queue that is being emitted. */
   #batch: Queued[] = [];
   /** What was waiting at the latest `discard`. */
@@ -254,7 +259,7 @@ export class SubscriptionState {
     if (verdict === 'late') this.#late();
     else if (this.#queuedBytes > QUEUE_BYTES_MAX) this.gap();
     else {
-      this.#queuedBytes += message.payload.length + ENTRY_BYTES;
+      this.#queuedBytes += bytesOf(message);
       this.#push(message);
     }
   }
@@ -283,7 +288,7 @@ export class SubscriptionState {
 
   /** Keeps what has arrived so far from the handlers. A `gap` takes the place of messages and snapshots. */
   discard(): void {
-    this.#discarded = new WeakSet([...this.#batch, ...this.#queue, ...(this.#held ?? [])]);
+    this.#discarded = new WeakSet([this.#batch, this.#queue, this.#held ?? [], this.#early?.items ?? []].flat());
   }
 
   /** Forgets all that was meant for the previous user. */
@@ -352,7 +357,7 @@ export class SubscriptionState {
   }
 
   ended(error?: GossipError): void {
-    this.#held = undefined;
+    this.#held = this.#early = undefined;
     this.#cancelLinger();
     this.#lateGap?.cancel();
     this.#emit('closed', error);
@@ -375,6 +380,8 @@ export class SubscriptionState {
 
   #on(what: MessageType<unknown> | string, handler: Listener['handler']): () => void {
     checkKind('handler', handler, 'function');
+    // A server adds handlers of `closed` by itself.
+    if (what !== 'closed') this.#releaseEarly();
     if (typeof what === 'string') {
       checkEvent(what, { gap: 1, presence: 1, receiving: 1, closed: 1, snapshot: 1, state: 1 });
       if (what !== 'snapshot' && what !== 'state') return this.#events.add(what, handler);
@@ -398,6 +405,22 @@ export class SubscriptionState {
     const listeners = this.#listeners.get(keyOf(what)) ?? new Set();
     this.#listeners.set(keyOf(what), listeners.add(listener));
     return () => void listeners.delete(listener);
+  }
+
+  #keepEarly(item: Queued): void {
+    const early = this.#early;
+    if (!early) return;
+    early.bytes += bytesOf(item) || ENTRY_BYTES;
+    if (early.bytes > EARLY_BYTES_MAX) early.items = [{ event: 'gap' }];
+    else early.items.push(item);
+  }
+
+  #releaseEarly(): void {
+    const items = this.#early?.items ?? [];
+    this.#early = undefined;
+    if (items.length === 0) return;
+    for (const item of items) this.#queuedBytes += bytesOf(item);
+    for (const item of [...items, ...this.#queue.splice(0)]) this.#push(item);
   }
 
   #onState(handler: (entries: never, changedKeys: string[]) => unknown): () => void {
@@ -461,6 +484,7 @@ export class SubscriptionState {
       this.#batch = this.#queue;
       this.#queue = [];
       for (const item of this.#batch) {
+        if (!('event' in item) || item.event === 'gap') this.#keepEarly(item);
         if ('event' in item) {
           item.onEmit?.();
           const isDiscarded = this.#discarded?.has(item);
@@ -473,7 +497,7 @@ export class SubscriptionState {
           continue;
         }
         const { type, payload, sender, seq, user } = item;
-        this.#queuedBytes -= payload.length + ENTRY_BYTES;
+        this.#queuedBytes -= bytesOf(item);
         if (this.#listeners.size === 0 && this.#events.size === 0) this.#owner.unhandled?.(type);
         const listeners = this.#listeners.get(type) ?? new Set();
         for (const [index, listener] of [...listeners].entries()) {
