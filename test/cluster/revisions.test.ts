@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { OLDEST_REVISION, REVISION } from '../../src/base/features.js';
 import type { Cluster } from '../../src/index.js';
-import type { MemberRow } from '../../src/protocol/membership/row.js';
+import { type MemberRow, toRecord } from '../../src/protocol/membership/row.js';
 import { gossipV1 } from '../../src/v1.js';
 import { Harness, recorder } from '../support/cluster-harness.js';
 import { MemoryGoPeer } from '../support/memory-go-peer.js';
@@ -17,7 +17,7 @@ function announcing(revision: number | undefined, member: Cluster): Cluster {
 const tags = (length: number) => Array.from({ length }, (_, i) => `t${i}`);
 const revisionAt = (member: Cluster, { id }: Cluster) => member.shell.core.members.get(id)?.revision;
 
-test.each([undefined, 2, OLDEST_REVISION - 1])('a joiner of revision %s is refused', async (revision) => {
+test.each([undefined, 3, OLDEST_REVISION - 1])('a joiner of revision %s is refused', async (revision) => {
   const h = new Harness();
   const seed = await h.member();
   const joiner = announcing(revision, await h.member());
@@ -27,7 +27,7 @@ test.each([undefined, 2, OLDEST_REVISION - 1])('a joiner of revision %s is refus
   expect(seed.members()).toHaveLength(1);
 });
 
-test.each([undefined, 2, OLDEST_REVISION - 1])('a seed of revision %s is refused', async (revision) => {
+test.each([undefined, 3, OLDEST_REVISION - 1])('a seed of revision %s is refused', async (revision) => {
   const h = new Harness();
   const seed = announcing(revision, await h.member());
   const joiner = await h.member();
@@ -52,13 +52,27 @@ test.each([
   expect(logger.lines.join()).not.toContain('upgrade');
 });
 
-test('hidden tags of 0.9.0 can crowd out its revision', async () => {
+test.each([
+  { limits: { tagsMax: 4 }, count: 4, others: {} },
+  { limits: {}, count: 64, others: { tagsMax: 128 } },
+])('$count tags that crowd out the revision fit other limits', async ({ limits, count, others }) => {
   const h = new Harness();
-  const seed = await h.member();
-  // It sends five other hidden tags first.
-  const joiner = announcing(2, await h.member({ tags: tags(59) }));
+  const seed = await h.member({ limits: others });
+  const joiner = await h.member({ limits, tags: tags(count) });
   await h.within(joiner.join('m0'), 5000);
   expect(revisionAt(seed, joiner)).toBe(2);
+});
+
+test('an old member that another seed admitted causes a warning', async () => {
+  const h = new Harness();
+  const logger = recorder();
+  const [member, seed] = await h.pair({ logger }, {});
+  const old = announcing(OLDEST_REVISION - 1, await h.member());
+  // A seed of 0.9.0 admits it, and passes its record on.
+  const record = toRecord(old.shell.core.members.self, true);
+  member.shell.core.members.merge(record, seed.id);
+  await h.clock.advance(1000);
+  expect(logger.lines.join()).toContain('m2 runs isogossip before 0.9.0; upgrade it');
 });
 
 test('a Go peer needs no revision', async () => {

@@ -350,7 +350,7 @@ export class Contacts {
 
   /** Returns why we could not decode the data of the member that replied to our join, or `undefined`. */
   #otherFormat({ record, extensions = {} }: Extract<NativePacket, { type: 'join-reply' }>): string | undefined {
-    if (isTooOld(record, this.context.limits)) return tooOld(record.address);
+    if (isTooOld(record)) return tooOld(record.address);
     const { codec } = this.context.config;
     if (!codec) return undefined;
     const theirs = extensions.codec ?? record.otherCodec ?? codec.name;
@@ -365,7 +365,7 @@ export class Contacts {
     if (record.protocolVersion !== protocolVersion) {
       return [`incompatible protocol version: ${record.protocolVersion} != ${protocolVersion}`];
     }
-    if (isTooOld(record, this.context.limits)) return [tooOld('the joining member')];
+    if (isTooOld(record)) return [tooOld('the joining member')];
     if (this.context.tooFarAhead(record.incarnation)) return [CLOCK_AHEAD_TEXT, WRONG_CLOCK];
     const other = otherCluster(this.context.self, record);
     if (other !== undefined) {

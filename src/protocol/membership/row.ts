@@ -2,7 +2,6 @@
 
 import { OLDEST_REVISION } from '../../base/features.js';
 import { fnv1a } from '../../base/hash.js';
-import type { Limits } from '../../base/limits.js';
 import type { MemberId } from '../../base/member-id.js';
 import { type Metadata, NO_METADATA } from '../../base/metadata.js';
 import type { ClusterName, Dialect, MemberRecord, MemberState, MemberUpdate } from '../../wire/packet.js';
@@ -35,10 +34,9 @@ export function isNativeServer(row: Pick<MemberRecord, 'dialect' | 'via'> | unde
   return row?.dialect === 'native' && !row.via;
 }
 
-/** Whether a full member runs a release before 0.9.0. One whose tags leave no room for its revision shows 2. */
-export function isTooOld({ revision = 0, tags }: Pick<MemberRecord, 'revision' | 'tags'>, limits: Limits): boolean {
-  const HIDDEN_MAX = 6;
-  return revision < OLDEST_REVISION && !(revision === 2 && tags.length + HIDDEN_MAX > limits.tagsMax);
+/** Whether a full member runs a release before 0.9.0. Any member whose limits leave no room for its revision shows 2. */
+export function isTooOld({ revision = 0 }: Pick<MemberRecord, 'revision'>): boolean {
+  return revision < OLDEST_REVISION && revision !== 2;
 }
 
 /** The fields that many members have in common. Rows with equal traits share one object. */

@@ -184,7 +184,9 @@ test('members and metadata cannot be written to', () => {
 });
 
 test('options are checked, and only transport is required', () => {
-  expectTypeOf<Parameters<typeof createCluster>>().toEqualTypeOf<[options: ClusterOptions]>();
+  type Given = Parameters<typeof createCluster>[0];
+  expectTypeOf<Omit<Given, 'logger'>>().toEqualTypeOf<Omit<ClusterOptions, 'logger'>>();
+  expectTypeOf<ClusterOptions>().toExtend<Given>();
   expectTypeOf({ transport }).toExtend<ClusterOptions>();
   // @ts-expect-error
   void createCluster({});
