@@ -36,22 +36,10 @@ export class Mistakes {
     if (this.#isFirst('denied', text)) this.shell.logger.warn(text);
   }
 
-  onPublishReturnedFalse(): void {
-    if (!this.#isFirst('result', 'onPublish')) return;
-    const fix = 'throw a RequestError to reject a message, or return nothing to accept it';
-    this.shell.logger.warn(`onPublish returned false, which does not stop the message; ${fix}`);
-  }
-
   replacedLate(type: TypeKey): void {
     if (!this.#isFirst('replaced', type)) return;
     const problem = `message.replace() was called after onPublish had ended for type ${JSON.stringify(type)}`;
     this.shell.logger.warn(`${problem}, and has no effect; await the work that calls it`);
-  }
-
-  onPresenceReturnedFalse(): void {
-    if (!this.#isFirst('result', 'onPresence')) return;
-    const fix = 'throw a RequestError to reject a state, or return nothing to accept it';
-    this.shell.logger.warn(`onPresence returned false, which does not stop the state; ${fix}`);
   }
 
   presenceReplacedLate(): void {

@@ -63,6 +63,38 @@ const FAILURES: Record<string, OnPresence> = {
 };
 
 describe.each(KINDS)('a %s', (kind) => {
+  test('false refuses a first state and an update', async () => {
+    const { w, client } = await startBrowser(kind, 'ada', { onPresence: ({ state }) => state !== 'rude' });
+    const seen = watch(await w.wait(w.client('ben').subscribe('room')));
+    await expect(w.wait(client.subscribe('room', { presence: 'rude' }))).rejects.toEqual(code('ERR_INVALID_DATA'));
+    const room = await w.wait(client.subscribe('room', { presence: 'kind' }));
+    room.setPresence('rude');
+    await w.h.clock.advance(1000);
+    expect([...seen]).toEqual(['kind']);
+  });
+
+  test.each<[OnPresence | undefined, string[]]>([
+    [undefined, ['a', 'b']],
+    [() => {}, ['a', 'b']],
+    [({ state, replace }) => replace(` ${state}! `), ['a!', 'b!']],
+  ])('everybody sees the output of the schema (%#)', async (onPresence, states) => {
+    const { w, client } = await startBrowser(kind, 'ada', { presence: strings, ...(onPresence && { onPresence }) });
+    const seen = watch(await w.wait(w.client('ben').subscribe('room')));
+    const room = await w.wait(client.subscribe('room', { presence: ' a ' }));
+    await w.h.clock.advance(1000);
+    room.setPresence(' b ');
+    await w.h.clock.advance(1000);
+    expect([...seen]).toEqual(states);
+  });
+
+  test('a schema’s output above the limit is rejected', async () => {
+    const presence: Schema = {
+      '~standard': { ...strings['~standard'], validate: () => ({ value: 'x'.repeat(2000) }) },
+    };
+    const { w, client } = await startBrowser(kind, 'ada', { presence });
+    await expect(w.wait(client.subscribe('room', { presence: 'a' }))).rejects.toEqual(code('ERR_INVALID_DATA'));
+  });
+
   test('everybody sees only replacements, on every way in', async () => {
     const { w, client, logIn, ...first } = await startBrowser(kind, 'ada', { onPresence: stamp });
     const second = await w.addServer();
@@ -103,7 +135,7 @@ describe.each(KINDS)('a %s', (kind) => {
       await expect(w.wait(client.subscribe(name, { presence: 'a' }))).rejects.toEqual(code('ERR_REFUSED'));
     await w.wait(channels.subscribe('room', { user: 'bot', presence: 'server' }));
     const room = await w.wait(client.subscribe<unknown>('room', { presence: ' a ' }));
-    expect(room.users().get('ada')).toEqual([' a ']);
+    expect(room.users().get('ada')).toEqual(['a']);
     for (const state of [5, undefined]) {
       room.setPresence(state);
       await w.h.clock.advance(1000);
@@ -159,10 +191,9 @@ describe.each(KINDS)('a %s', (kind) => {
   });
 });
 
-test('false and a late replacement each warn once', async () => {
+test('a late replacement warns once', async () => {
   const onPresence: OnPresence = ({ replace }) => {
     queueMicrotask(() => replace('late'));
-    return false;
   };
   const w = await clientWorld(1, { onPresence });
   const room = await w.wait(w.client('ada').subscribe('room', { presence: 1 }));
@@ -170,7 +201,6 @@ test('false and a late replacement each warn once', async () => {
   await w.h.clock.advance(1000);
   expect(room.users().get('ada')).toEqual([2]);
   expect(w.servers[0].log.lines.filter((line) => line.includes('onPresence'))).toEqual([
-    expect.stringContaining('returned false'),
     expect.stringContaining('has no effect'),
   ]);
 });

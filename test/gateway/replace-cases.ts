@@ -157,13 +157,21 @@ export const REPLACE_CASES = {
     expect(heard).toEqual(['small', 'small']);
   },
 
-  async 'results are ignored, and false warns once'(kind: Kind) {
-    const { publish, heard, log } = await start(kind, async ({ data }) => data === 'ROW' && { data: 'other' });
-    const warnings = () => log.lines.filter((line) => line.includes('onPublish returned false')).length;
+  async 'false refuses, and other results are ignored'(kind: Kind) {
+    const results: Record<string, unknown> = { ROW: { data: 'other' }, ZERO: 0, NOW: false };
+    const onPublish: OnPublish = ({ data, replace }) => {
+      if (data !== 'LATER') return results[data as string];
+      replace('replaced');
+      return Promise.resolve(false);
+    };
+    const { publish, heard } = await start(kind, onPublish);
     await publish('row');
-    expect(warnings()).toBe(0);
-    await publish('a');
-    await publish('b');
-    expect([heard, warnings()]).toEqual([['row', 'a', 'b'], 1]);
+    for (const text of ['now', 'later']) {
+      const error = await publish(text).catch((thrown) => thrown);
+      expect(error).toEqual(code('ERR_REFUSED', /onPublish refused/));
+      expect(error.temporary).toBeFalsy();
+    }
+    await publish('zero');
+    expect(heard).toEqual(['row', 'zero']);
   },
 };

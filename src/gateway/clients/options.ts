@@ -115,9 +115,9 @@ export type OnPublishOf<Entry, Login = unknown> = <Call>(
 ) => unknown;
 
 /**
- * Sees each message from a browser before it is delivered. The sender's next message waits for it. Throw to
- * reject the message; only a `RequestError` is shown to the sender. The result is ignored, and `false` logs one
- * warning. Once it has returned, the message is delivered even if its sender is gone, or subscribers get a `gap`.
+ * Sees each message from a browser before it is delivered. The sender's next message waits for it. Return `false` or
+ * throw to reject the message; only a `RequestError` is shown to the sender. After any other result, the message is
+ * delivered even if its sender is gone, or subscribers get a `gap`.
  */
 export type OnPublish<Event = PublishEvent, Login = unknown> = <Call>(
   // biome-ignore lint/suspicious/noExplicitAny: it must fit the `replace` of every exposed type
@@ -127,7 +127,7 @@ export type OnPublish<Event = PublishEvent, Login = unknown> = <Call>(
 /** A presence state from a browser, before anybody sees it. */
 export interface PresenceEvent {
   readonly channel: string;
-  /** The state, validated by the gateway's `presence` schema. Subscribers see it as sent, unless it is replaced. */
+  /** The state, as the gateway's `presence` schema has returned it. Subscribers see that, unless it is replaced. */
   readonly state: unknown;
   readonly from: ChannelUser;
   /**
@@ -139,8 +139,8 @@ export interface PresenceEvent {
 
 /**
  * Sees each presence state of a browser that has the right `presence`, also after each reconnect, but no removal.
- * If it throws or returns a promise, the state counts as one that fails the `presence` schema; only the message of a
- * `RequestError` is shown to the sender. Any other result is ignored, and `false` logs one warning.
+ * If it throws, or returns `false` or a promise, the state counts as one that fails the `presence` schema; only the
+ * message of a `RequestError` is shown to the sender. Any other result is ignored.
  */
 export type OnPresence<Login = unknown> = (event: PresenceEvent & { readonly from: Login }) => unknown;
 

@@ -30,7 +30,7 @@ export function presenceProblem({ options, shell }: Clients, id: string, state: 
 }
 
 /**
- * Shows a valid state to `onPresence`, if the gateway has that option. Counts and logs a rejection.
+ * Replaces a valid state by its schema's output, and shows that to `onPresence`. Counts and logs a rejection.
  * @returns the state that subscribers get, or the error for the browser.
  */
 export function reviewPresence(
@@ -39,8 +39,8 @@ export function reviewPresence(
   channel: string,
   state: Uint8Array,
 ): Uint8Array | GossipError {
-  const { onPresence, port } = clients.options;
-  if (!onPresence) return state;
+  const { onPresence, presence, port } = clients.options;
+  if (!onPresence && !presence) return state;
   const { shell, mistakes } = clients;
   let shown = state;
   /** The first failure of `replace`. No later call repairs it. */
@@ -49,7 +49,9 @@ export function reviewPresence(
   const replace = (value: unknown) => {
     if (hasEnded) return mistakes.presenceReplacedLate();
     try {
-      shown = encodeReplacement(clients, value);
+      shown = encodeState(clients, value);
+      const output = readState(clients, shown);
+      if (presence) shown = encodeState(clients, output);
     } catch (error) {
       failure ??= error;
       throw error;
@@ -58,16 +60,20 @@ export function reviewPresence(
   try {
     const event: PresenceEvent = { channel, state: readState(clients, state), from, replace };
     Object.defineProperty(event, 'replace', { enumerable: false });
-    const call = () => requireSynchronous(onPresence(event), 'onPresence');
-    const result = shell.options.tracer.run('gateway', 'onPresence', call, { user: from.user });
+    if (presence) shown = encodeState(clients, event.state);
+    const call = () => requireSynchronous(onPresence?.(event), 'onPresence');
+    const result = onPresence && shell.options.tracer.run('gateway', 'onPresence', call, { user: from.user });
     if (failure) throw failure;
-    if (result === false) mistakes.onPresenceReturnedFalse();
+    if (result === false) {
+      shell.count('leafNotAllowed');
+      return new GossipError('ERR_INVALID_DATA', "the gateway's onPresence refused the state");
+    }
   } catch (error) {
     // The reason for a failed replacement may quote the server's data.
     const isForSender = !failure && error instanceof RequestError;
     const problem = isForSender ? `invalid presence state: ${error.message}` : PRIVATE_PROBLEM;
     if (isForSender) shell.drop('messagesInvalid', `client ${from.id}: ${problem}`);
-    else shell.failed(failure ?? error, 'onPresence', 0, 'messagesInvalid');
+    else shell.failed(failure ?? error, onPresence ? 'onPresence' : 'schema of presence', 0, 'messagesInvalid');
     return new GossipError('ERR_INVALID_DATA', problem);
   } finally {
     hasEnded = true;
@@ -76,14 +82,13 @@ export function reviewPresence(
   return shown;
 }
 
-/** @throws GossipError if it is too large or fails the schema. */
-function encodeReplacement(clients: Clients, value: unknown): Uint8Array {
+/** @throws GossipError if it is too large or cannot be encoded. */
+function encodeState(clients: Clients, value: unknown): Uint8Array {
   const state = clients.shell.encode(value);
   if (state.length > PRESENCE_BYTES_MAX) {
     const message = `a presence state of ${state.length} bytes exceeds the limit of ${PRESENCE_BYTES_MAX}`;
     throw new GossipError('ERR_TOO_LARGE', message);
   }
-  readState(clients, state);
   return state;
 }
 

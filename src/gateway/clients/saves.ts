@@ -122,7 +122,11 @@ export class Saves {
       () => shell.options.tracer.run('gateway', 'onPublish', () => onPublish(event), origin),
       (result) => {
         hasEnded = true;
-        if (result === false) mistakes.onPublishReturnedFalse();
+        if (result === false) {
+          unwatch();
+          shell.count('leafNotAllowed');
+          throw new GossipError('ERR_REFUSED', "the gateway's onPublish refused the message");
+        }
         return replacement ? settle(() => replacement?.result(), deliver, reject) : deliver();
       },
       reject,
@@ -149,7 +153,7 @@ export class Saves {
 
   #failure(error: unknown): GossipError {
     this.clients.shell.failed(error, 'onPublish');
-    return new GossipError('ERR_REFUSED', "the gateway's onPublish rejected the message", { temporary: true });
+    return new GossipError('ERR_REFUSED', 'onPublish failed; see the log of the gateway', { temporary: true });
   }
 
   #reportGaps(calls: Iterable<Sender>): void {

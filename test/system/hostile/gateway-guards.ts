@@ -79,7 +79,7 @@ export const GATEWAY_GUARDS: readonly (Guard & { name: keyof typeof CASES })[] =
     without: 'if (false)',
   },
   {
-    name: 'results are ignored, and false warns once',
+    name: 'false refuses, and other results are ignored',
     file: 'gateway/clients/saves.ts',
     text: 'result === false',
     without: 'false',
