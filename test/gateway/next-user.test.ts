@@ -12,7 +12,7 @@ const CHANGED = code('ERR_UNREACHABLE', /user .* has changed/);
 /** Ada's leaf and Cyd's, both at the first server. */
 async function start() {
   const authorize = ({ ticket }: { ticket: string }) =>
-    ticket ? ticket === 'guest' || { user: ticket } : 'please log in';
+    ticket ? { tags: ['tab'], ...(ticket !== 'guest' && { user: ticket }) } : 'please log in';
   const w = await clientWorld(2, { expose: '*', authorize });
   let user = 'ada';
   const { leaf } = await openLeaf(w, async () => user);
@@ -66,7 +66,7 @@ test('ids, groups, guests and a returning user are still reached', async () => {
   await logIn('guest');
   const guest = leaf.self;
   await logIn('ben');
-  const groups = callers.map((caller) => createGroup(caller));
+  const groups = callers.map((caller) => createGroup(caller, { tag: 'tab' }));
   await logIn('ada');
   const [{ cluster }, other] = w.servers;
   for (const to of [leaf.id, guest, ada]) await w.wait(cluster.request(to, ask, 'direct'));

@@ -8,7 +8,7 @@ import { code, recorder } from '../support/cluster-harness.js';
 
 const echo = defineRequest<number[], number[]>('echo');
 const note = defineMessage<number>('note');
-const REFUSED = ['ERR_REFUSED', 'nobody', 'ERR_REFUSED'];
+const REFUSED = ['ERR_REFUSED', 'ERR_REFUSED', 'ERR_REFUSED'];
 
 /** A leaf whose gateway takes 1 s to admit it. */
 async function load(options: Partial<ClusterOptions> = {}) {
@@ -21,7 +21,7 @@ async function load(options: Partial<ClusterOptions> = {}) {
     Promise.all(
       [
         group.requestAny(echo, data, how),
-        group.request(echo, data, how).then((all) => (all.length ? all[1]?.response : 'nobody')),
+        group.request(echo, data, how).then((all) => all[1]?.response),
         ring.request('key', echo, data, how),
       ].map((call) => call.catch((error) => error.code)),
     );
@@ -45,11 +45,7 @@ test.each<[string, string, (page: Awaited<ReturnType<typeof load>>) => unknown]>
   const page = await load();
   const results = page.callAll({ timeoutMs: 500, signal: page.abort.signal });
   await end(page);
-  expect(await page.h.within(results, 100)).toEqual([
-    expected,
-    expected === 'ERR_TIMEOUT' ? 'nobody' : expected,
-    expected,
-  ]);
+  expect(await page.h.within(results, 100)).toEqual([expected, expected, expected]);
 });
 
 test('the timeout includes the wait', async () => {

@@ -21,9 +21,9 @@ import type { Member } from '../../index.js';
  */
 export type Criterion = string | number | bigint | boolean | Date | RegExp | ((value: unknown) => unknown);
 
-/** Selects the members of a group. With no conditions, the group contains every member. */
+/** Selects the members of a group. */
 export interface GroupCriteria {
-  /** The tag that a member must have. */
+  /** The tag that a member must have. On a server, a group without one contains no leaves. */
   tag?: string;
   /**
    * Conditions on a member's metadata, by key. All of them must match. A member that lacks one of

@@ -126,7 +126,7 @@ describe('messages and requests', () => {
     await harness.clock.advance(1000);
     const at = (data: string) => heard.filter((line) => line.split(' ')[1] === data).sort();
     expect(at('a')).toEqual(['m1 a odd', 'm3 a odd']);
-    expect(at('b')).toEqual(['m1 b ', 'm2 b ', 'm3 b ']);
+    expect(at('b')).toEqual(['m1 b direct', 'm2 b direct', 'm3 b direct']);
     expect(at('c')).toEqual(['m1 c direct', 'm2 c direct']);
     expect(at('d')).toEqual(['m3 d direct']);
   });
