@@ -20,7 +20,9 @@ function setUp(withholds?: Withholds) {
     },
     list(receives?: Set<number>) {
       const leaf = { id: 'leaf', record: { tags: [] }, sees: undefined, receives };
-      return omitted.list(leaf, { replayed: new Map(), cut: [], direct: [] }, 0, 1e6);
+      const isUntagged = ({ tag }: { tag: string }) => tag === '';
+      const hadTags = { surely: isUntagged, possibly: isUntagged };
+      return omitted.list(leaf, { replayed: new Map(), cut: [], direct: [], hadTags }, 0, 1e6);
     },
   };
 }
