@@ -12,6 +12,7 @@ import {
 } from '../../../src/adapters/socket.io/adapter.node.js';
 import { json } from '../../../src/codec/json.js';
 import { type Cluster, createCluster } from '../../../src/index.js';
+import { createChannels } from '../../../src/modules/channel/index.js';
 import { createTestCluster, type TestMemberOptions } from '../../../src/testing/index.js';
 import { createMemoryNetwork } from '../../../src/transport/memory.js';
 
@@ -144,10 +145,30 @@ describe('events', () => {
     expect((await a.io.serverSideEmitWithAck('ask')).sort()).toEqual([1, 2]);
   });
 
+  test.each([{}, { codec: json() }])('larger than a frame arrive in order (%#)', async (options) => {
+    const { a, b } = await three({}, options);
+    const [text, bytes] = ['é"'.repeat(1_200_000), Buffer.alloc(1_000_000, 7)];
+    a.io.to(b.socket.id).emit('large', text, bytes);
+    a.io.emit('small');
+    await until(() => expect(b.names()).toEqual(['large', 'small']));
+    expect([b.events[0]?.[1] === text, bytes.equals(b.events[0]?.[2] as Buffer)]).toEqual([true, true]);
+  });
+
+  test('are not split for a server of 0.9.0', async () => {
+    const warn = vi.fn();
+    const { a, b, c } = await three({}, { logger: { warn } });
+    await createChannels(c.member).subscribe('socket.io:#/', { user: 'old', presence: [c.member.id, 0] });
+    await until(async () => expect(await a.io.of('/').adapter.serverCount()).toBe(4));
+    a.io.to(b.socket.id).emit('whole', Buffer.alloc(2_000_000));
+    a.io.to(b.socket.id).emit('large', Buffer.alloc(5_000_000));
+    await until(() => expect(warn.mock.calls.join()).toMatch(/was not sent.*exceeds/));
+    await until(() => expect(b.names()).toEqual(['whole']));
+  });
+
   test('log a warning when they are too large to send', async () => {
     const warn = vi.fn();
     const { a } = await three({}, { logger: { ...console, debug() {}, info() {}, warn } });
-    a.io.to('nobody').emit('large', Buffer.alloc(5_000_000));
+    a.io.to('nobody').emit('large', Buffer.alloc(34_000_000));
     await until(() => expect(warn.mock.calls.join()).toMatch(/was not sent.*exceeds/));
   });
 });
@@ -162,10 +183,16 @@ describe('servers', () => {
     expect(await next(b.client, 'disconnect')).toBe('io server disconnect');
   });
 
+  test('fetch sockets whose data exceeds a frame', async () => {
+    const { a, b } = await three();
+    b.socket.data = 'x'.repeat(4_000_000);
+    expect((await a.io.in(b.socket.id).fetchSockets()).map(({ data }) => data.length)).toEqual([4_000_000]);
+  });
+
   test('list the rooms of all servers without their sockets', async () => {
     const { a, b, c } = await three();
     await Promise.all([a.socket.join('red'), b.socket.join(['red', 'blue'])]);
-    b.socket.data = 'too large to send'.repeat(300_000);
+    b.socket.data = 'too large to send'.repeat(2_000_000);
     const rooms = await (a.io.of('/').adapter as ClusterWideAdapter).allRooms();
     expect(rooms).toEqual(new Set(['red', 'blue', a.socket.id, b.socket.id, c.socket.id]));
   });
@@ -233,10 +260,21 @@ describe('connection state recovery', () => {
     await until(() => expect(b.names()).toEqual(['seen', 'missed', 'local', 'live']));
   });
 
-  test.each([3_500_000, 5_000_000])('fails after another server has dropped %i bytes', async (length) => {
+  test('keeps socket.emit on its server, and replays it', async () => {
+    const { b, c, reconnect } = await disconnected();
+    await c.socket.join(b.socket.id);
+    b.socket.emit('while away');
+    expect(await reconnect()).toBe(true);
+    b.io.of('/').sockets.get(b.socket.id)?.emit('private');
+    b.io.to(b.socket.id).emit('room');
+    await until(() => expect(c.names()).toEqual(['seen', 'room']));
+    await until(() => expect(b.names()).toEqual(['seen', 'while away', 'private', 'room']));
+  });
+
+  test('fails after another server has dropped an event', async () => {
     const { a, reconnect } = await disconnected();
     a.client.close();
-    a.io.to('red').emit('dropped', 'x'.repeat(length));
+    a.io.to('red').emit('dropped', 'x'.repeat(34_000_000));
     await a.io.fetchSockets();
     expect(await reconnect()).toBe(false);
   });
