@@ -59,13 +59,6 @@ export class CallWindow<Call> {
     return size === 0 || (size < terms.messages && bytes <= terms.bytes);
   }
 
-  /** Whether these terms would allow all waiting calls at once. */
-  hasRoomForAll(terms: { messages: number; bytes: number }): boolean {
-    const size = this.sent.size + this.waiting.size;
-    const bytes = this.#sentBytes + this.waitingBytes + size * HEAD_BYTES;
-    return this.waiting.size === 0 || (size <= terms.messages && bytes <= terms.bytes);
-  }
-
   /** Records that a waiting call is sent. */
   send(call: Call): void {
     const bytes = this.bytesOf(call);

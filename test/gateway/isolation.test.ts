@@ -62,8 +62,8 @@ async function leftLeaf() {
   const w = await world({ expose: '*', limits: { deliveriesPerS: 0.2 } });
   await w.leaf('bob');
   const { leaf } = await w.leaf('ada');
-  const sent = Promise.all(range(3).map((n) => leaf.broadcast(chat, n)));
-  await w.wait(Promise.all([sent, leaf.leave()]));
+  const sent = Promise.allSettled(range(3).map((n) => leaf.broadcast(chat, n)));
+  await w.wait(Promise.all([sent, leaf.leave({ timeoutMs: 0 })]));
   await w.h.clock.advance(100);
   expect(w.seen).toEqual([0]);
   return { ...w, isMember: () => w.cluster.member(leaf.id)?.state === 'alive' };

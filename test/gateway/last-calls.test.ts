@@ -1,4 +1,4 @@
-/** A leaf that leaves resolves only the calls that its gateway's limits let pass. */
+/** A leaf that leaves resolves only the calls that a server has. */
 import { afterEach, expect, test, vi } from 'vitest';
 import type { ConnectionLimits, Gateway } from '../../src/gateway/gateway.js';
 import { type ClusterOptions, defineMessage, type GossipError } from '../../src/index.js';
@@ -44,48 +44,41 @@ test.each([
   expect(seen).toEqual({ arrived: upTo(count), resolved: upTo(count), errors: new Set() });
 });
 
-test.each([0, undefined])('a whole burst leaves at once with timeoutMs %s', async (timeoutMs) => {
+test('an idle leaf leaves without a round trip', async () => {
+  const { leaf, link } = await start({});
+  link.socket?.hold();
+  void leaf.leave();
+  expect(leaf.status).toBe('closed');
+});
+
+test('leave() gives a silent link up after 2 s', async () => {
+  const { h, leaf, link, seen, send, leave } = await start({});
+  link.to = undefined;
+  link.socket?.peer?.hold();
+  link.socket?.hold();
+  send(3);
+  void leaf.leave();
+  await h.clock.advance(1900);
+  expect(leaf.status).toBe('leaving');
+  await leave(1200);
+  expect(seen).toEqual({ arrived: [], resolved: [], errors: new Set(['ERR_CLOSED']) });
+});
+
+test('a closing page sends a whole burst, and resolves nothing', async () => {
   const { seen, send, leave } = await start({});
   send(400);
-  await leave(100, { timeoutMs });
-  expect(seen).toEqual({ arrived: upTo(400), resolved: upTo(400), errors: new Set() });
+  await leave(100, { timeoutMs: 0 });
+  expect(seen).toEqual({ arrived: upTo(400), resolved: [], errors: new Set(['ERR_CLOSED']) });
 });
 
 test.each([
-  [{ messagesPerS: 0.5 }, 0, 1, 1],
-  [{ messagesPerS: 0.5 }, 5000, 1, 3],
-  [{ messagesPerS: 1 }, 0, 1, 2],
-  [{ messagesPerS: 2.5 }, 0, 1, 5],
-  [{ messagesPerS: 5 }, 0, 1, 10],
-  [{ messagesPerS: 5 }, 1500, 1, 17],
-  [{ bytesPerS: 20_000 }, 0, 15_000, 2],
-  [{ bytesPerS: 20_000, payloadBytesMax: 30_000 }, 0, 12_000, 3],
-])('rejects what %j does not allow within %i ms', async (limits, timeoutMs, bytes, count) => {
+  [{ messagesPerS: 0.5 }, 5000, 3, 2],
+  [{ messagesPerS: 5 }, 1500, 17, 10],
+])('rejects what %j does not confirm within %i ms', async (limits, timeoutMs, arrived, resolved) => {
   const { seen, send, leave } = await start(limits);
-  send(30, bytes);
+  send(30);
   await leave(timeoutMs + 100, { timeoutMs });
-  expect(seen).toEqual({ arrived: upTo(count), resolved: upTo(count), errors: new Set(['ERR_CLOSED']) });
-});
-
-test('a burst that was just used is not counted again', async () => {
-  const { h, seen, send, leave } = await start({ messagesPerS: 5 });
-  send(5);
-  await h.clock.advance(100);
-  send(10);
-  await leave(100, { timeoutMs: 0 });
-  expect(seen).toEqual({ arrived: upTo(10), resolved: upTo(10), errors: new Set(['ERR_CLOSED']) });
-});
-
-test('new metadata takes its part of the last burst', async () => {
-  const w = new TabWorld();
-  const server = await w.server({ options: { limits: { messagesPerS: 2.5 } } });
-  const { cluster } = await w.tab(server);
-  cluster.setMetadata({ status: 'away' });
-  const calls = upTo(6).map((n) => outcomeOf(cluster.broadcast(text, `${n}`)));
-  void cluster.leave({ timeoutMs: 0 });
-  await w.run(2000);
-  expect(server.notes).toHaveLength(4);
-  expect(calls.filter(({ value }) => value === 'done')).toHaveLength(4);
+  expect(seen).toEqual({ arrived: upTo(arrived), resolved: upTo(resolved), errors: new Set(['ERR_CLOSED']) });
 });
 
 test('a closing page ends the wait, and sends the rest', async () => {
@@ -94,8 +87,7 @@ test('a closing page ends the wait, and sends the rest', async () => {
   void leaf.leave();
   await h.clock.advance(0);
   await leave(100, { timeoutMs: 0 });
-  expect(seen.resolved).toEqual(upTo(10));
-  expect(seen.arrived).toEqual(upTo(10));
+  expect(seen).toEqual({ arrived: upTo(10), resolved: upTo(5), errors: new Set(['ERR_CLOSED']) });
 });
 
 test('a leaf without a gateway does not wait', async () => {
@@ -112,7 +104,7 @@ test('a last call above the largest payload rejects', async () => {
   const { seen, send, leave } = await start({ messagesPerS: 2, payloadBytesMax: 1000 });
   send(3);
   send(1, 2000);
-  await leave(100);
+  await leave(1000);
   expect(seen).toEqual({ arrived: upTo(3), resolved: upTo(3), errors: new Set(['ERR_TOO_LARGE']) });
 });
 
@@ -139,33 +131,6 @@ test('the wait ends when the gateway stays away', async () => {
   });
   await leave(12_000, { timeoutMs: Number.POSITIVE_INFINITY });
   expect(seen).toEqual({ arrived: [0], resolved: [], errors: new Set(['ERR_CLOSED']) });
-});
-
-test('one earlier call takes only its own share of the burst', async () => {
-  const { h, seen, send, leave } = await start({});
-  send(1);
-  await h.clock.advance(100);
-  send(300);
-  await leave(100, { timeoutMs: 0 });
-  expect(seen).toEqual({ arrived: upTo(301), resolved: upTo(301), errors: new Set() });
-});
-
-test('bytes that were just used are not counted again', async () => {
-  const { h, seen, send, leave } = await start({ bytesPerS: 50_000, payloadBytesMax: 20_000 });
-  send(3, 15_000);
-  await h.clock.advance(100);
-  send(6, 15_000);
-  await leave(100, { timeoutMs: 0 });
-  expect(seen).toEqual({ arrived: upTo(6), resolved: upTo(6), errors: new Set(['ERR_CLOSED']) });
-});
-
-test('leave() sends a whole burst before it waits', async () => {
-  const { h, leaf, seen, send } = await start({ messagesPerS: 5 });
-  send(30);
-  void leaf.leave();
-  expect(leaf.stats().broadcastsSent).toBe(10);
-  await h.clock.advance(100);
-  expect(seen.arrived).toEqual(upTo(10));
 });
 
 test('the wait goes on while the last calls are under way', async () => {
@@ -197,18 +162,6 @@ test('the wait goes on while the member list is late', async () => {
   h.clock.schedule(1200, () => link.socket?.release());
   await leave(5000);
   expect(seen).toEqual({ arrived: upTo(12), resolved: upTo(12), errors: new Set() });
-});
-
-test('the burst leaves without waiting for acknowledgements', async () => {
-  const { h, leaf, link, seen, send } = await start({});
-  link.socket?.hold();
-  send(450);
-  void leaf.leave();
-  await h.clock.advance(100);
-  expect([seen.arrived, seen.resolved]).toEqual([upTo(400), []]);
-  link.socket?.release();
-  await h.clock.advance(3000);
-  expect(seen).toEqual({ arrived: upTo(450), resolved: upTo(450), errors: new Set() });
 });
 
 /** @returns a function that fires an event of a page that may come back. */
