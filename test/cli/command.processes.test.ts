@@ -269,7 +269,7 @@ describe('ends', () => {
   }
 
   test('at once on a second signal', async () => {
-    const running = await start('--gateway', '127.0.0.1:0');
+    const running = await start('--gateway', '127.0.0.1:0', '--allow-anonymous', '--expose-all');
     const guest = new Client(running.lines[0]?.gateway as string);
     await once(guest, 'open');
     needsPosix('SIGTERM');
@@ -314,7 +314,9 @@ describe('ends', () => {
   });
 
   test('with --gateway, accepts leaves as members', async () => {
-    const person = run(['member', '--bind', '127.0.0.1:0', '--preset', 'local', '--gateway', '127.0.0.1:0']);
+    const person = run(
+      'member --bind 127.0.0.1:0 --preset local --gateway 127.0.0.1:0 --allow-anonymous --expose-all'.split(' '),
+    );
     const [address, url] = await new Promise<[string, string]>((resolve) => {
       let text = '';
       person.child.stdout?.on('data', (chunk: string) => {
@@ -339,10 +341,7 @@ describe('ends', () => {
     await leaf.leave();
     await other.waitFor((line) => line.event === 'member' && line.id === leaf.id && line.state === 'leaving');
     signal(person.child, 'SIGINT');
-    expect(await person.exited).toMatchObject({
-      code: 0,
-      stderr: expect.stringMatching(/^warn: .*no option expose.*\n$/),
-    });
+    expect(await person.exited).toMatchObject({ code: 0, stderr: '' });
   });
 });
 
@@ -399,7 +398,7 @@ describe('ends with 2 and one line', () => {
 
   const ways: [string, string][] = [
     ['socket', '--transport socket --bind'],
-    ['that of the gateway', '--gateway'],
+    ['that of the gateway', '--allow-anonymous --expose-all --gateway'],
     ['http', '--transport http --bind'],
     ['ws', '--transport ws --bind'],
   ];

@@ -137,7 +137,7 @@ test('forget takes several ids, and continues after a refusal', async () => {
 });
 
 test('member --expose lets leaves use only the listed types', async () => {
-  const flags = '--json --gateway 127.0.0.1:0 --expose ping --echo ping --echo secret';
+  const flags = '--json --gateway 127.0.0.1:0 --allow-anonymous --expose ping --echo ping --echo secret';
   const child = spawn(process.execPath, [MAIN, 'member', ...flags.split(' ')], { env: variables() });
   const closed = once(child, 'close');
   try {

@@ -71,22 +71,21 @@ test.each([
   'https://$HOST',
   'wss://app.example.org',
   'moz-extension://*',
-])('warns that the origin %s can never match', async (entry) => {
-  const warnings = await warningsOf({ expose: [], origins: ['https://example.org', entry] });
-  expect(warnings).toEqual([expect.stringContaining(`option origins contains "${entry}", which is not an origin`)]);
+])('rejects the origin %s, which can never match', async (entry) => {
+  const message = expect.stringContaining(`option origins contains "${entry}", which is not an origin`);
+  await expect(gatewayWith({ origins: ['https://example.org', entry] })).rejects.toMatchObject({
+    code: 'ERR_OPTION',
+    message,
+  });
 });
 
-test('does not warn of origins that pages can have', async () => {
+test('accepts the origins that pages can have', async () => {
   const origins = [
     ...[' https://App.Example.org/ ', 'https://example.org/*', 'https://example.org.', 'https://bücher.example'],
     ...['http://localhost:5173', 'http://my_app:80', 'http://127.0.0.1:8000', 'http://[::1]:8000'],
-    ...['capacitor://localhost', 'chrome-extension://abcdefgh', '*'],
+    ...['capacitor://localhost', 'chrome-extension://abcdefgh', 'app://.', '*'],
   ];
   expect(await warningsOf({ expose: [], origins })).toEqual([]);
-});
-
-test('a gateway without expose warns that leaves can vote', async () => {
-  expect(await warningsOf({})).toEqual([expect.stringMatching(/leaf can .* vote .* end the locks/)]);
 });
 
 test.each([

@@ -3,13 +3,10 @@ import { createGateway, type Exposed } from '../../src/gateway/gateway.js';
 import { defineMessage, defineRequest, defineStream } from '../../src/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
 
-async function warningsOf(...expose: Exposed[]): Promise<string[]> {
-  const warnings: string[] = [];
-  const logger = { debug() {}, info() {}, warn: (text: string) => void warnings.push(text), error() {} };
+async function start(...expose: Exposed[]) {
   const cluster = await createTestCluster(1);
   onTestFinished(() => cluster.close());
-  await createGateway(await cluster.add({ logger }), { authorize: () => true, url: 'ws://localhost/', expose });
-  return warnings;
+  return createGateway(cluster.members[0], { authorize: () => true, url: 'ws://localhost/', expose });
 }
 
 test.each<[string, Exposed]>([
@@ -20,12 +17,16 @@ test.each<[string, Exposed]>([
   ['message', defineMessage('room:*')],
   ['request', defineRequest('room:*')],
   ['stream', defineStream('room:*')],
-])('warns that an exposed %s is no wildcard', async (_, entry) => {
-  expect(await warningsOf(entry)).toEqual([expect.stringContaining('"room:*" is no wildcard')]);
+  ['voter', { locks: 'locks', voters: ['room:*'] }],
+])('rejects a wildcard in an exposed %s', async (_, entry) => {
+  const message = 'option expose contains "room:*", but names have no wildcards; list each name';
+  await expect(start(entry)).rejects.toMatchObject({ code: 'ERR_OPTION', message });
 });
 
-test('warns once for each name that ends in a star', async () => {
-  const rooms = [{ store: 'room:*' }, { store: 'room:*', write: true }, { locks: 'room:*' }];
-  const warnings = await warningsOf(...rooms, { store: '*' }, { store: 'a*b' }, { store: 'plain' }, defineMessage(200));
-  expect(warnings.map((text) => /"(.*)"/.exec(text)?.[1])).toEqual(['room:*', '*']);
+test.each(['*', 'room*', '*.created', 'room:*:chat'])('the name %s counts as a wildcard', async (store) => {
+  await expect(start({ store })).rejects.toThrow('names have no wildcards');
+});
+
+test('a star inside a word is no wildcard', async () => {
+  await expect(start({ store: 'a*b' }, defineMessage(200))).resolves.toMatchObject({ url: 'ws://localhost/' });
 });

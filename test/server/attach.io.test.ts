@@ -50,6 +50,19 @@ function handshake(port: number, path = '/gossip'): Promise<number | undefined> 
   }).finally(() => socket.terminate());
 }
 
+test('a server that exposes a type needs authorize', async () => {
+  await expect(start({ authorize: undefined })).rejects.toThrow('add authorize: () => true');
+});
+
+test('a server only for jobs is ready, and admits nobody', async () => {
+  const { server } = await start({ authorize: undefined, expose: undefined });
+  const http = createServer();
+  server.attach(http);
+  const port = await listen(http);
+  expect(await status(port, '/gossip/ready')).toBe(200);
+  await expect(greet(port)).rejects.toThrow('no option authorize');
+});
+
 test('a catch-all WebSocket server cannot take the gateway’s sockets', async () => {
   const { server } = await start();
   const http = createServer();

@@ -334,7 +334,11 @@ describe('jobs', () => {
 test('a hot reload replaces rules, handlers and jobs', async () => {
   const calls: string[] = [];
   const load = async (number: number) => {
-    const server = await start({ expose: [note, version], authorizeChannel: (_, name) => name !== `not ${number}` });
+    const server = await start({
+      authorize: () => true,
+      expose: [note, version],
+      authorizeChannel: (_, name) => name !== `not ${number}`,
+    });
     server.cluster.handle(version, () => number);
     server.cluster.on(note, () => calls.push(`message ${number}`));
     (await server.channels.subscribe('room')).on(note, () => calls.push(`channel ${number}`));
@@ -367,7 +371,7 @@ test('a hot reload replaces rules, handlers and jobs', async () => {
 
 describe('a second call', () => {
   test('without options keeps listeners, and may replace jobs', async () => {
-    await start({ expose: [note] });
+    await start({ authorize: () => true, expose: [note] });
     const calls: string[] = [];
     for (const name of ['a', 'b']) {
       const server = await startServer();
@@ -397,7 +401,7 @@ describe('a second call', () => {
   });
 
   test('without options starts no server after close', async () => {
-    const server = await start({ expose: [note] });
+    const server = await start({ authorize: () => true, expose: [note] });
     await server.close();
     expect(await startServer()).toBe(server);
   });

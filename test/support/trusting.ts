@@ -7,3 +7,8 @@ export const TRUSTING = { authorize: () => true, expose: '*' } as const;
 export function trusting({ name }: { name?: string }): Partial<typeof TRUSTING> {
   return name === 'released' ? {} : TRUSTING;
 }
+
+/** The entries of `expose` that only admit leaves. The previous release rejects this one, and needs none. */
+export function admitLeaves({ name }: { name?: string }): { leaves: 'none' }[] {
+  return name === 'released' ? [] : [{ leaves: 'none' }];
+}

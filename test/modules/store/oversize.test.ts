@@ -151,14 +151,21 @@ test('a raised limit ends the report of a busy store', async () => {
 });
 
 test.each([
-  [{ limits: { bytesPerS: 20_000 } }, {}, ['limits.bytesPerS to at least 131122']],
-  [{ limits: { bytesPerS: 9000, payloadBytesMax: 9000 } }, {}, ['payloadBytesMax to at least 262144', 'bytesPerS']],
-  [{}, { frameBytesMax: 200_000 }, ["server's limits.frameBytesMax to at least 264192"]],
-  [{ limits: { bytesPerS: 131_122, payloadBytesMax: 262_144 } }, { frameBytesMax: 264_192 }, []],
-  [{ limits: { bytesPerS: 20_000 }, expose: [] }, {}, []],
-])('a gateway with %j and frames of %j warns of %j', async (options, limits, texts) => {
-  const logger = recorder();
-  const [, member] = await alone({ logger, limits });
-  await createGateway(member, { authorize: () => true, url: 'wss://a/', expose, ...options });
-  expect(warnings(logger)).toEqual(texts.map((text) => expect.stringContaining(text)));
+  [{ bytesPerS: 20_000 }, {}, /limits.bytesPerS to at least 131122/],
+  [{ bytesPerS: 9000, payloadBytesMax: 9000 }, {}, /payloadBytesMax to at least 262144.*bytesPerS/],
+  [{}, { frameBytesMax: 200_000 }, /server's limits.frameBytesMax to at least 264192/],
+])('a gateway with %j and frames of %j exposes no store', async (limits, ofMember, text) => {
+  const [, member] = await alone({ limits: ofMember });
+  const options = { authorize: () => true, url: 'wss://a/', limits };
+  const message = expect.stringMatching(text);
+  await expect(createGateway(member, { ...options, expose })).rejects.toMatchObject({ code: 'ERR_OPTION', message });
+  await createGateway(member, { ...options, expose: [] });
+});
+
+test('a gateway starts with the least limits that its error names', async () => {
+  const [, member] = await alone({ limits: { frameBytesMax: 264_192 } });
+  const limits = { bytesPerS: 131_122, payloadBytesMax: 262_144 };
+  expect((await createGateway(member, { authorize: () => true, url: 'wss://a/', expose, limits })).url).toBe(
+    'wss://a/',
+  );
 });

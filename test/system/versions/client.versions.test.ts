@@ -4,6 +4,7 @@ import { OLDEST_CLIENT_REVISION } from '../../../src/base/features.js';
 import type { GatewayOptions } from '../../../src/gateway/gateway.js';
 import type { Cluster } from '../../../src/index.js';
 import { Calls } from '../../../src/subscriptions/calls.js';
+import { admitLeaves } from '../../support/trusting.js';
 import { bothWays, describeReleases, today, type Version } from './versions.js';
 
 const SOON = { timeout: 10_000 };
@@ -26,7 +27,7 @@ async function startServer(version: Version, seed?: Cluster, more: Pick<GatewayO
   const { url } = await version['./gateway'].createGateway(cluster, {
     listen: version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' }),
     channels,
-    expose: [chat, whoami],
+    expose: [chat, whoami, ...admitLeaves(version)],
     authorize: ({ ticket }) => ({ user: ticket }),
     authorizeChannel: (_, name) => name === 'room',
     ...more,

@@ -1,5 +1,6 @@
 /** A temporary `RequestError` between today's version and the release. */
 import { expect, onTestFinished, test } from 'vitest';
+import { admitLeaves } from '../../support/trusting.js';
 import { bothWays, describeReleases, type Version } from './versions.js';
 
 const ERROR = { name: 'RequestError', code: 'busy', message: 'try later', temporary: true };
@@ -18,7 +19,7 @@ async function setUp(own: Version, other: Version, exposed: unknown) {
   const { url } = await own['./gateway'].createGateway(server, {
     authorize: () => true,
     listen: own['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' }),
-    expose: [exposed as never],
+    expose: [exposed as never, ...admitLeaves(own)],
   });
   const client = other['./client'].connect({ gateways: [url] });
   const transport = other['./transport/websocket'].webSocketTransport({ gateways: [url] });

@@ -1,5 +1,6 @@
 /** Streamed responses and shared state between today's version and the release. */
 import { expect, onTestFinished, test } from 'vitest';
+import { admitLeaves } from '../../support/trusting.js';
 import { bothWays, describeReleases, type Version } from './versions.js';
 
 async function start(version: Version) {
@@ -21,7 +22,7 @@ await describeReleases('streams and shared state', (released) => {
       authorize: () => true,
       listen: own['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' }),
       channels: own['./channels'].createChannels(server),
-      expose: [served],
+      expose: [served, ...admitLeaves(own)],
       authorizeChannel: () => true,
       sharedState: () => ({ entries: () => new Map([['a', 1]]).entries(), watch: () => () => {} }),
     });

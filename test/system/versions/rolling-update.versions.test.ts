@@ -4,6 +4,7 @@ import type { Subscription } from '../../../src/client/index.js';
 import { defineMessage, defineRequest } from '../../../src/index.js';
 import { Harness, recorder } from '../../support/cluster-harness.js';
 import { Device } from '../../support/device.js';
+import { admitLeaves } from '../../support/trusting.js';
 import { bothWays, describeReleases, today, type Version } from './versions.js';
 
 const BALANCER = 'wss://balancer/';
@@ -50,7 +51,7 @@ class Deployment {
     const gateway = await version['./gateway'].createGateway(cluster, {
       url: BALANCER,
       channels,
-      expose: [note, order],
+      expose: [note, order, ...admitLeaves(version)],
       authorize: ({ ticket }) => ({ user: ticket }),
       authorizeChannel: () => true,
     });
