@@ -8,7 +8,7 @@ import { ask, chat, clientWorld, record } from './world.js';
 const tokens = defineStream<null, number>('tokens');
 
 test.each([true, false])('temporary: %s reaches every caller, and repeats nothing', async (temporary) => {
-  const w = await clientWorld(2, { expose: [ask, tokens] });
+  const w = await clientWorld(2, { expose: [ask, tokens, { leaves: 'none' }] });
   const [{ cluster: front }, { cluster: back }] = w.servers;
   let runs = 0;
   const fail = () => {

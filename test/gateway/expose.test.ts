@@ -16,7 +16,10 @@ const REFUSED = code('ERR_REFUSED');
 /** Two gateways. A leaf's ticket is its only tag. */
 async function exposing(expose: Exposed[], options: GatewayOptions = {}) {
   const authorize = ({ ticket }: { ticket: string }) => (ticket ? { tags: [ticket] } : true);
-  const world = await gatewayWorld({ expose, authorize, ...options }, { metadata: { dsn: 'private' } });
+  const world = await gatewayWorld(
+    { expose: [...expose, { leaves: 'none' }], authorize, ...options },
+    { metadata: { dsn: 'private' } },
+  );
   const tab = async (ticket = '', leafOptions = {}) => {
     const { leaf, join } = await world.leaf(ticket, leafOptions);
     await join();
@@ -260,15 +263,13 @@ describe('locks and elections', () => {
 });
 
 describe('the option', () => {
-  test.each([
-    [undefined, 1],
-    [[], 0],
-  ])('%j causes %i warnings', async (expose, count) => {
-    const logger = recorder();
-    const [h, member] = await alone({ logger });
-    await h.leafAt(member, expose ? { expose } : {});
-    expect(logger.lines.filter((line) => /^warn.*expose.*stores.*locks/.test(line))).toHaveLength(count);
-    expect(member.stats()).toMatchObject({ 'gateway.running': 1, 'gateway.leaves': 1, 'gateway.exposeSet': 1 - count });
+  test.each<['*' | Exposed[], number]>([
+    ['*', 0],
+    [[{ leaves: 'none' }], 1],
+  ])('%j gives gateway.exposeSet %i', async (expose, exposeSet) => {
+    const [h, member] = await alone();
+    await h.leafAt(member, { expose });
+    expect(member.stats()).toMatchObject({ 'gateway.running': 1, 'gateway.leaves': 1, 'gateway.exposeSet': exposeSet });
   });
 
   test.each([
@@ -280,7 +281,7 @@ describe('the option', () => {
     [{ message: chat, brodcast: true }, /did you mean broadcast/],
     [{ message: chat, receiveOnly: true, direct: true }, /cannot combine/],
     [{ store: 'a', write: 'no' }, /write is the string/],
-    [{ leaves: 'some' }, /true or 'same-tag'/],
+    [{ leaves: 'some' }, /true, 'same-tag' or 'none'/],
   ])('rejects the entry %j', async (entry, message) => {
     const [, member] = await alone();
     const gateway = createGateway(member, { authorize: () => true, url: 'wss://a/', expose: [entry as never] });

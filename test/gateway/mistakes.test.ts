@@ -36,9 +36,9 @@ async function start(options: GatewayInput = {}, servers = 1) {
 }
 
 test.each([
-  { name: 'only clients', expected: once('call channels.publish()') },
-  { name: 'another server', servers: 2 },
-  { name: 'a handler for replicas', handles: true },
+  { name: 'only clients', options: { expose: [chat] }, expected: once('call channels.publish()') },
+  { name: 'another server', options: { expose: [chat] }, servers: 2 },
+  { name: 'a handler for replicas', options: { expose: [chat] }, handles: true },
   { name: 'a type for servers', options: { expose: [] } },
   { name: 'leaves yet to connect', options: { expose: [{ message: chat, broadcast: true }] } },
 ])('a broadcast with $name warns only if mistaken', async ({ options, servers, handles, expected = [] }) => {

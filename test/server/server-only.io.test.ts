@@ -8,7 +8,7 @@ import { startServer } from '../../src/server/server.node.js';
 import '../../src/server/start-server.node.js';
 
 test('serverOnly applies at the start and after a reload', async () => {
-  const options = { env: {}, logger: { warn() {}, error() {} }, authorizeChannel: () => true };
+  const options = { env: {}, logger: { warn() {}, error() {} }, authorize: () => true, authorizeChannel: () => true };
   const server = await startServer({ ...options, serverOnly: ['jobs'] });
   onTestFinished(() => server.cluster.close());
   await startServer({ ...options, serverOnly: ['audit'] });
