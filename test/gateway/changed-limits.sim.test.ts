@@ -39,7 +39,11 @@ type Data = { id: number; padding: Uint8Array };
 type Call = (data: Data) => Promise<unknown>;
 
 async function start(change: GatewayInput) {
-  const w = await clientWorld(2, { expose, ...change }, { preset: 'lan' });
+  const { limits = {} } = change;
+  // A gateway that exposes a store rejects low values of these two, but `authorize` can still set them.
+  const isPerUser = 'bytesPerS' in limits || 'payloadBytesMax' in limits;
+  const options: GatewayInput = isPerUser ? { authorize: ({ ticket }) => ({ user: ticket, limits }) } : change;
+  const w = await clientWorld(2, { expose, ...options }, { preset: 'lan' });
   const [near, far] = w.servers;
   const arrived: number[] = [];
   const take = ({ data }: { data: unknown }) => void arrived.push((data as Data).id);

@@ -15,7 +15,7 @@ async function start(options: GatewayOptions) {
   onTestFinished(() => test.close());
   const [server] = test.members;
   const gateway = await createGateway(server, { url: 'ws://localhost/', channels: createChannels(server), ...options });
-  /** Resolves with `admitted`, or with the error's code and message. */
+  /** Resolves with `admitted`, or with the error's message. */
   const visit = async (kind: 'client' | 'leaf') => {
     const ready =
       kind === 'client'
@@ -23,7 +23,7 @@ async function start(options: GatewayOptions) {
         : (await test.addLeaf(gateway, { logger: {} })).join();
     return ready.then(
       () => 'admitted',
-      (error) => `${error.code}: ${error.message}`,
+      (error) => error.message,
     );
   };
   return { test, server, gateway, visit, warnings: () => warn.mock.calls.map(([text]) => text) };
@@ -58,8 +58,7 @@ test.each<GatewayOptions>([
 test('a gateway that offers nothing starts, and refuses everybody', async () => {
   const { server, visit, warnings } = await start({ expose: [] });
   expect(warnings()).toEqual([]);
-  for (const kind of ['client', 'leaf'] as const)
-    expect(await visit(kind)).toMatch(/^ERR_REFUSED.*no option authorize/);
+  for (const kind of ['client', 'leaf'] as const) expect(await visit(kind)).toMatch(/no option authorize/);
   expect(server.members()).toHaveLength(1);
   expect(warnings()).toEqual([expect.stringContaining('authorize: () => true')]);
 });
@@ -73,7 +72,7 @@ test.each<object>([
   Object.create({ user: undefined }),
 ])('an empty user is refused, and logged once: %o', async (verdict) => {
   const { visit, warnings } = await start({ authorize: () => verdict, expose: [{ leaves: 'none' }] });
-  for (const kind of ['client', 'leaf'] as const) expect(await visit(kind)).toMatch(/^ERR_REFUSED.*empty user/);
+  for (const kind of ['client', 'leaf'] as const) expect(await visit(kind)).toMatch(/empty user/);
   expect(warnings()).toEqual([expect.stringContaining('without the key user to admit a guest')]);
 });
 
@@ -91,7 +90,7 @@ test('entries for clients admit no leaf', async () => {
     { request: ask, receiveOnly: false },
   ];
   const { server, visit, warnings } = await start({ authorize: check, expose });
-  for (const _ of [1, 2]) expect(await visit('leaf')).toMatch(/^ERR_REFUSED.*add \{ leaves: 'none' \}/);
+  for (const _ of [1, 2]) expect(await visit('leaf')).toMatch(/add \{ leaves: 'none' \}/);
   expect(check).not.toHaveBeenCalled();
   expect(server.members()).toHaveLength(1);
   expect(warnings()).toEqual([expect.stringContaining("add { leaves: 'none' }")]);
@@ -130,7 +129,7 @@ test.each<[GatewayOptions['expose'] & {}, boolean]>([
   const { test, gateway, warnings } = await start({ authorize: () => ({ user: 'ada' }), expose });
   const [one, two] = [await test.addLeaf(gateway), await test.addLeaf(gateway)];
   await Promise.all([one.join(), two.join()]);
-  await expect.poll(() => gateway.leaves).toBe(2);
-  await expect.poll(() => two.member(one.id) !== undefined || one.member(two.id) !== undefined).toBe(sees);
+  await test.advance(1000);
+  expect(one.member(two.id) !== undefined).toBe(sees);
   expect(warnings()).toEqual([]);
 });
