@@ -165,7 +165,7 @@ export class Copies {
   #split(saved: StoredChange, first = usersIn(saved)?.[0] ?? null): Copy[] {
     const parts = new Map<User, { put: Map<string, StoredCell>; drop: string[]; floor: number }>();
     const partOf = (user: User) => {
-      const part = parts.get(user) ?? { put: new Map(), drop: [], floor: 0 };
+      const part = parts.get(user) ?? { put: new Map<string, StoredCell>(), drop: [] as string[], floor: 0 };
       parts.set(user, part);
       return part;
     };

@@ -1,10 +1,11 @@
 /** Carries a replica's writes, requests and responses to and from the other members. */
 
 import { sleep } from '../../base/deadline.js';
+import { whenAborted } from '../../base/drive.js';
 import { DENIED_TEXT, errorMessage } from '../../base/errors.js';
 import { type GatewayTime, gatewayTimeOf, isLeaf, leafUserOf, sendUnless } from '../../cluster/module-host.js';
 import type { GossipError, Member } from '../../index.js';
-import { PULL_MS } from './anti-entropy.js';
+import { SESSION_MS } from './anti-entropy.js';
 import type { Download } from './download.js';
 import type { StoreHandover } from './handover.js';
 import type { Drafts, Effect } from './machine.js';
@@ -31,12 +32,19 @@ const RESPONSE_MS = 5000;
 /** How long a durable store leaves a write with `acks` to its writer or gateway. Source: guess, several appends. */
 const WRITER_SAVES_MS = 100;
 
+/** How often a leaf checks whether a response makes progress. Source: a fifth of the shortest timeout. */
+const PROGRESS_MS = RESPONSE_MS / 5;
+
+type Ask = Extract<Effect, { type: 'ask' }>;
+
 /** The messages of one store. */
 export class Network {
   /** Has an entry only while the replica handles that request. */
   readonly #responses = new Map<number, (message: object) => void>();
   /** Each of these warnings is logged once. */
   readonly #warned = new Set<'refusal' | 'dates'>();
+  /** The gateway let this leaf only read in its latest comparison with a server. */
+  isReadOnly = false;
   /** Only a leaf has it. */
   readonly oversize: Oversize | undefined;
 
@@ -46,6 +54,7 @@ export class Network {
     private readonly saving: Saving,
     private readonly download: Download | undefined,
     private readonly handover: StoreHandover | undefined,
+    private readonly onReadOnly: (response: unknown) => void,
   ) {
     this.oversize = isLeaf(store.cluster) ? new Oversize(store) : undefined;
   }
@@ -104,11 +113,13 @@ export class Network {
   }
 
   /** Sends a request, and passes its response or failure to the replica. */
-  request({ to, what, message, ref }: Extract<Effect, { type: 'ask' }>): void {
+  request(ask: Ask): void {
+    const { to, what, message, ref } = ask;
     if (this.store.life.isClosing) return;
     const compared = what === 'compare' && this.#showsSync(to) ? this.oversize?.comparing() : undefined;
     const { replica } = this.store;
     const responded = (response: unknown) => {
+      if (what === 'compare' && !('ro' in message)) this.#readAccess(to, response);
       if (replica !== this.store.replica) return;
       if (response && !isNoResponse(response)) compared?.((response as CompareResponse).p === undefined);
       if (what === 'compare' && response === undefined) this.download?.failed(to);
@@ -121,15 +132,55 @@ export class Network {
         ref,
       });
     };
-    const how = { timeoutMs: what === 'pull' ? PULL_MS : RESPONSE_MS, signal: this.store.life.signal };
-    const request = async () =>
-      this.peers.mayReceive(to) ? this.store.cluster.request(to, QUERIES[what], message, how) : undefined;
-    request().then(responded, (error: unknown) => {
+    this.#ask(ask).then(responded, (error: unknown) => {
       const { code } = error as GossipError;
       if (code === 'ERR_REFUSED' && this.store.cluster.self.via) this.#warnOfRefusal(what);
       if (code === 'ERR_TOO_LARGE') this.oversize?.check(message);
       responded(code === 'ERR_NO_HANDLER' ? null : undefined);
     });
+  }
+
+  /** At a leaf, the timeout of a sync's request starts again while a long message arrives, which may be the response. */
+  async #ask({ to, what, message, ref, timeoutMs = RESPONSE_MS }: Ask): Promise<unknown> {
+    const { cluster, host, life, driver, replica } = this.store;
+    if (!this.peers.mayReceive(to)) return undefined;
+    if (!isLeaf(cluster) || what === 'put')
+      return cluster.request(to, QUERIES[what], message, { timeoutMs, signal: life.signal });
+    const end = new AbortController();
+    const response = cluster.request(to, QUERIES[what], message, { timeoutMs: SESSION_MS, signal: end.signal });
+    let { progress } = host;
+    let untilMs = this.store.nowMs() + timeoutMs;
+    const check = () => {
+      const hasProgressed = host.progress !== progress && replica === this.store.replica;
+      ({ progress } = host);
+      if (hasProgressed) {
+        untilMs = this.store.nowMs() + timeoutMs;
+        driver.dispatch({ type: 'progress', ref });
+      }
+      if (this.store.nowMs() >= untilMs) end.abort();
+      else cancel = host.clock.schedule(PROGRESS_MS, check);
+    };
+    let cancel = host.clock.schedule(PROGRESS_MS, check);
+    const unlisten = whenAborted(life.signal, () => end.abort());
+    try {
+      return await response;
+    } finally {
+      cancel();
+      unlisten();
+    }
+  }
+
+  /** Learns from the response to a comparison whether this leaf may write. Only a server is believed. */
+  #readAccess(from: string, response: unknown): void {
+    const { cluster, host, life, replica } = this.store;
+    if (!response || isNoResponse(response) || life.isClosing || !isLeaf(cluster)) return;
+    if (!replica.replicaSet.present().includes(from)) return;
+    this.isReadOnly = (response as CompareResponse).ro !== undefined;
+    try {
+      if (this.isReadOnly) this.onReadOnly(response);
+    } catch (error) {
+      host.failed('messagesMalformed', 'its refused writes could not be undone', error);
+    }
   }
 
   /**
@@ -203,7 +254,7 @@ export class Network {
     if (this.#warned.has('refusal')) return;
     this.#warned.add('refusal');
     const entry = `{ store: ${JSON.stringify(this.store.options.name)}${what === 'put' ? ', write: true' : ''} }`;
-    const refused = what === 'put' ? 'a write, which stays local' : 'to sync it';
+    const refused = what === 'put' ? 'a write' : 'to sync it';
     this.store.host.log('warn', `the gateway refused ${refused}; does its option expose list ${entry}?`);
   }
 
