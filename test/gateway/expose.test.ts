@@ -180,7 +180,10 @@ describe('stores', () => {
       store.set('new', 'server');
       await h.clock.advance(500);
       expect([copy.get('old'), copy.get('new')]).toEqual([read, read]);
-      copy.set('old', 'leaf', { acks: 1 }).catch(() => {});
+      // A copy that has not synced yet does not know that it may only read.
+      await copy.close();
+      const early = await createStore(await tab());
+      early.set('old', 'leaf', { acks: 1 }).catch(() => {});
       await h.clock.advance(40_000);
       expect(store.get('old')).toBe(kept);
     },

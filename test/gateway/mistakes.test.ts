@@ -93,11 +93,12 @@ test.each([{}, { members: () => true }])('both ends name a read-only store that 
   const w = await start({ expose: [{ store: 'board' }] });
   const own = await createStore(w.cluster, { name: 'board', clock: w.h.clock });
   const tab = await createStore(await w.leaf(), { name: 'board', clock: w.h.clock, ...options });
+  // Later writes throw, and never reach the gateway.
+  const early = tab.set('key', 2, { acks: 1 }).catch(({ code }) => code);
   await w.thrice(() => own.set('key', 1));
-  expect([tab.get('key'), ...warnings(w.log), ...warnings(w.leafLog)]).toEqual([1]);
-  await w.thrice(() => tab.set('key', 2));
-  expect([own.get('key'), tab.get('key')]).toEqual([1, 2]);
-  for (const log of [w.log, w.leafLog]) expect(warnings(log)).toEqual(once('{ store: "board", write: true }'));
+  expect([own.get('key'), tab.get('key'), await early]).toEqual([1, 1, 'ERR_REFUSED']);
+  for (const log of [w.log, w.leafLog])
+    expect(warnings(log)).toContainEqual(expect.stringContaining('{ store: "board", write: true }'));
 });
 
 test.each([

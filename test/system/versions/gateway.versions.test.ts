@@ -2,6 +2,7 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import type { GatewayOptions } from '../../../src/gateway/gateway.js';
 import { type Cluster, defineMessage, defineRequest } from '../../../src/index.js';
+import type { StoredChange } from '../../../src/modules/store/store.js';
 import { code } from '../../support/cluster-harness.js';
 import { trusting } from '../../support/trusting.js';
 import { describeReleases, today, type Version } from './versions.js';
@@ -44,6 +45,32 @@ function heardBy(member: Cluster): unknown[] {
 }
 
 await describeReleases('gateways', (released) => {
+  test("a leaf's copies of two users survive a rollback", async () => {
+    const { url } = await gatewayAt(today, await server(today), { authorize: ({ ticket }) => ({ user: ticket }) });
+    const saved: StoredChange[] = [];
+    const save = async (change: StoredChange) => void saved.push(change);
+    const storage = { open: async () => [...saved], save, close: async () => {} };
+    /** @returns the keys that the user sees, before adding this one. */
+    const visit = async (version: Version, user: string, key: string) => {
+      const transport = version['./transport/websocket'].webSocketTransport({
+        gateways: [url],
+        ticket: async () => user,
+      });
+      const leaf = await version['.'].createCluster({ transport });
+      open.push(leaf);
+      await leaf.join();
+      const store = await version['./store'].createStore(leaf, { storage });
+      const keys = store.keys().sort();
+      await store.set(key, 1);
+      await leaf.leave();
+      return keys;
+    };
+    await visit(released, 'ada', 'a1');
+    expect([await visit(today, 'ada', 'a2'), await visit(today, 'ben', 'b1')]).toEqual([['a1'], []]);
+    expect(await visit(released, 'ada', 'a3')).toEqual(['a1', 'a2']);
+    expect([await visit(today, 'ben', 'b2'), await visit(today, 'ada', 'a4')]).toEqual([['b1'], ['a1', 'a2', 'a3']]);
+  });
+
   test('expose holds for a released leaf and a released server', async () => {
     const a = await server(today);
     const old = await server(released, a);

@@ -1,0 +1,24 @@
+/** A page with a store in IndexedDB, whose leaf is admitted only once the test has named a user. */
+import { createCluster } from '../../../src/index.browser.js';
+import { indexedDbStorage } from '../../../src/modules/store/indexed-db.js';
+import { createStore } from '../../../src/modules/store/store.js';
+import { webSocketTransport } from '../../../src/transport/websocket/websocket.browser.js';
+import { change, contentOf } from '../../support/stored/content.js';
+import { restore } from '../../support/stored/indexed-db.js';
+
+async function open(gateway: string) {
+  let user = '';
+  const leaf = await createCluster({
+    transport: webSocketTransport({ gateways: [gateway], ticket: async () => user }),
+  });
+  const store = await createStore(leaf, { storage: indexedDbStorage({ name: 'app' }) });
+  const logIn = (as: string) => {
+    user = as;
+    return leaf.reconnect();
+  };
+  return { store, logIn };
+}
+
+const users = { open, change, contentOf, restore };
+Object.assign(globalThis, { users });
+export type UsersPage = typeof users;
