@@ -22,7 +22,7 @@ export const CHANNELS_FULL = 5;
 export const WRONG_CLOCK = 7;
 /** Replaces {@link OTHER} when the member that rejects a join is still starting itself. */
 export const SENDER_STARTING = 8;
-/** A leaf's options do not fit the cluster, so no login can get it admitted. */
+/** A leaf's options do not fit the cluster, or it belongs to another user. Its calls fail instead of waiting. */
 export const MISMATCH = 9;
 /** A closing gateway is behind on broadcasts, so its leaves are too. */
 export const BEHIND = 10;

@@ -8,3 +8,11 @@ export const USER_TAG = 'user=';
 export function userOf(tags: readonly string[]): string | undefined {
   return tags.find((tag) => tag.startsWith(USER_TAG))?.slice(USER_TAG.length);
 }
+
+/** Why a leaf is refused when `authorize` returns anybody but its first user. */
+export const OTHER_USER_TEXT = 'this leaf belongs to another user; reload the page, or create a new leaf';
+
+/** Whether a leaf must be refused with these tags. A guest's leaf has no first user yet. */
+export function isOtherUser(firstUser: string | undefined, tags: readonly string[]): boolean {
+  return firstUser !== undefined && firstUser !== userOf(tags);
+}

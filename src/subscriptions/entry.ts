@@ -1,6 +1,7 @@
 /** What a client or leaf knows of one subscription, across its connections. */
 import type { GossipError } from '../base/errors.js';
 import type { Call } from './calls.js';
+import type { Login } from './login.js';
 import type { SubscriptionState } from './subscription.js';
 
 export interface Entry {
@@ -8,6 +9,9 @@ export interface Entry {
   /** Empty for the inbox, which has the messages to the client's user. */
   readonly channel: string;
   readonly state: SubscriptionState;
+  /** The presence state that the application has set last, and the login during which it did. */
+  given: { readonly presence: Uint8Array | undefined; readonly login: Login };
+  /** The state for the gateway. It is the given one, unless that is another user's. */
   presence: Uint8Array | undefined;
   /** Whether `authorizeChannel` has granted presence. It is assumed from `reconnect()` until the resume. */
   hasPresence: boolean;

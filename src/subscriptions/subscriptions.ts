@@ -17,6 +17,7 @@ import type { ToClient } from '../wire/client-packets.js';
 import { STATE_PENDING, STATE_SENT } from '../wire/envelope.js';
 import { Calls, type Line, toError } from './calls.js';
 import type { Entry } from './entry.js';
+import { isOfOtherUser, type Login, NO_STATE } from './login.js';
 import { checkChannelName, isSameBytes, PRESENCE_BYTES_MAX } from './port.js';
 import { Publishers } from './publishers.js';
 import { STATE_WAIT_MS } from './shared-state.js';
@@ -81,6 +82,8 @@ export class Subscriptions {
   admitted: Pick<Line, 'user'> | undefined;
   /** Calls from this number on were made after `reconnect()`, for the user of the next connection. */
   nextUserCall = Infinity;
+  /** The login to which a presence state belongs if it is set now. */
+  login: Login = {};
 
   constructor(readonly host: Host) {
     this.calls = new Calls(host.clock, (number) => this.#entries.get(number)?.isReady === true);
@@ -155,6 +158,8 @@ export class Subscriptions {
 
   /** A gateway has admitted a user. A leaf learns that before its channels have a connection. */
   admit(user: string | undefined): void {
+    if (isOfOtherUser(this.login, user)) this.login = {};
+    this.login.user = user;
     if (this.admitted && this.admitted.user !== user) {
       const error = new GossipError('ERR_REFUSED', USER_CHANGED_TEXT);
       this.calls.fail(error, ({ kind, call }) => kind !== 'subscribe' && call < this.nextUserCall);
@@ -162,10 +167,19 @@ export class Subscriptions {
         // It would attribute the next user's messages to this one.
         entry.echo = undefined;
         if (entry.state.position) entry.state.changeUser();
+        this.#choosePresence(entry, user);
       }
     }
     this.admitted = { user };
     this.nextUserCall = Infinity;
+  }
+
+  #choosePresence(entry: Entry, user: string | undefined): void {
+    const { call, given } = entry;
+    entry.presence = given.presence && isOfOtherUser(given.login, user) ? this.encode(NO_STATE) : given.presence;
+    // The state follows as an update, because one that the schema refuses would fail a first subscribe.
+    if (call?.packet.kind === 'subscribe' && call.packet.presence !== entry.presence)
+      call.packet = { ...call.packet, presence: undefined };
   }
 
   /** Starts to use a connection. */
@@ -184,6 +198,11 @@ export class Subscriptions {
   /** The application has given up the connection, and the next one may have another user. */
   discard(): void {
     this.nextUserCall = this.calls.nextNumber;
+    if (this.admitted?.user !== undefined) {
+      // What was set since an earlier `reconnect()` that admitted nobody is still the last user's.
+      this.login.user = this.admitted.user;
+      this.login = {};
+    }
     for (const entry of this.#entries.values()) {
       entry.hasPresence = true;
       entry.state.discard();
@@ -285,7 +304,8 @@ export class Subscriptions {
     this.#stopMoveTimer?.();
   }
 
-  #add(channel: string, presence?: unknown, onRetry?: Entry['onRetry']): Entry {
+  #add(channel: string, state?: unknown, onRetry?: Entry['onRetry']): Entry {
+    const presence = this.#encodePresence(state);
     const entry: Entry = {
       number: ++this.#last,
       channel,
@@ -302,7 +322,8 @@ export class Subscriptions {
         unhandled: (type) => this.#checkHandlers(type),
         abandonSnapshot: () => this.#snapshots.abandon(entry),
       }),
-      presence: this.#encodePresence(presence),
+      given: { presence, login: this.login },
+      presence,
       hasPresence: false,
       isReady: false,
       call: undefined,
@@ -465,6 +486,7 @@ export class Subscriptions {
       throw new GossipError('ERR_REFUSED', `authorizeChannel has not granted presence in "${entry.channel}"`);
     }
     const bytes = this.#encodePresence(state);
+    entry.given = { presence: bytes, login: this.login };
     if (isSameBytes(bytes, entry.presence)) return;
     entry.presence = bytes;
     this.#sendPresence(entry);

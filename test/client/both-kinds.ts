@@ -7,8 +7,17 @@ import { type ask, clientWorld } from './world.js';
 
 export const KINDS = ['client', 'leaf'] as const;
 
+/** Admits the ticket as the user, except `guest` and the empty one. */
+export const authorize = ({ ticket }: { ticket: string }) => ticket === 'guest' || (ticket !== '' && { user: ticket });
+
+/** The ticket with which a browser starts if another user is to follow. A leaf keeps its first user. */
+export const FORMER = { client: 'ada', leaf: 'guest' };
+
 type World = Pick<Awaited<ReturnType<typeof clientWorld>>, 'h' | 'route' | 'servers'>;
-type Options = { logger?: object | undefined; gateways?: string[] } & Pick<ClusterOptions, 'clusterName' | 'tags'>;
+type Options = { logger?: object | undefined; gateways?: string[] } & Pick<
+  ClusterOptions,
+  'clusterName' | 'tags' | 'id' | 'metadata'
+>;
 
 /** A leaf that has not connected yet, with the calls of a client. */
 export async function openLeaf(w: World, ticket: () => Promise<string>, options: Options = {}) {
@@ -40,7 +49,7 @@ export async function startBrowser(
   gateway: GatewayInput = {},
   options?: Options,
 ) {
-  const w = await clientWorld(1, gateway);
+  const w = await clientWorld(1, { authorize, ...gateway });
   const login: { user: string | Promise<string> } = { user };
   const ticket = async () => login.user;
   const client: Omit<Awaited<ReturnType<typeof openLeaf>>, 'leaf'> = kind === 'leaf'

@@ -3,6 +3,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import type { GossipError, Subscription } from '../../src/client/index.js';
 import type { GatewayOptions } from '../../src/gateway/gateway.js';
 import { code } from '../support/cluster-harness.js';
+import { authorize, FORMER } from './both-kinds.js';
 import { ask, chat, clientWorld, range, record } from './world.js';
 
 type World = Awaited<ReturnType<typeof clientWorld>>;
@@ -140,9 +141,9 @@ describe.each(['client', 'leaf'] as const)('a %s', (kind) => {
   });
 
   test('does not send the messages of the former user', async () => {
-    let user = 'ada';
+    let user: string = FORMER[kind];
     const senders: unknown[] = [];
-    const { w, route, channels, server, advance } = await start({ authorize: () => ({ user }) });
+    const { w, route, channels, server, advance } = await start({ authorize: () => authorize({ ticket: user }) });
     const room = await w.wait(channels.subscribe('room'));
     (await w.wait(server.channels.subscribe('room'))).on(chat, ({ from }) => senders.push(from.user));
     user = 'ben';

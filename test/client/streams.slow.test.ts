@@ -327,7 +327,7 @@ test("a user's kept streams are limited in bytes", async () => {
 });
 
 test.each([
-  ['expose', { expose: [] }],
+  ['expose', { expose: [{ leaves: 'none' }] }],
   ['limits.types', { limits: { types: [] } }],
   ['policy.send', { policy: { send: () => false } }],
 ])('%s keeps clients and leaves from a stream', async (option, options) => {

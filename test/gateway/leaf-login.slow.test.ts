@@ -11,17 +11,19 @@ import { createStore } from '../../src/modules/store/store.js';
 import type { Core } from '../../src/protocol/member.js';
 import { type MemberRow, toRecord } from '../../src/protocol/membership/row.js';
 import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
-import { openLeaf, slowSchema } from '../client/both-kinds.js';
+import { authorize, openLeaf, slowSchema } from '../client/both-kinds.js';
 import { ask, chat, clientWorld, range } from '../client/world.js';
 import { code } from '../support/cluster-harness.js';
 import { PairSocket } from '../support/socket-pair.js';
 
+const OTHER_USER = /another user; reload the page, or create a new leaf/;
+
 afterEach(() => void vi.restoreAllMocks());
 
-/** Ada's leaf. `received` has what the first server's handlers got, and `seen` what the leaf's did. */
-async function start(options: GatewayInput = {}) {
-  const w = await clientWorld(2, { expose: '*', ...options }, { tags: ['server'] });
-  const login = { user: 'ada' };
+/** A leaf that starts as `first`. `received` has what the first server's handlers got, and `seen` what the leaf's did. */
+async function start(first = 'ada', options: GatewayInput = {}) {
+  const w = await clientWorld(2, { expose: '*', authorize, ...options }, { tags: ['server'] });
+  const login = { user: first };
   const { leaf, route } = await openLeaf(w, async () => login.user);
   await w.wait(leaf.join());
   await w.h.clock.advance(1000);
@@ -58,7 +60,7 @@ test.each([
   const calls = callAll();
   await w.h.clock.advance(2000);
   login.user = user;
-  await w.wait(leaf.join());
+  await w.wait(leaf.join().catch(() => {}));
   expect([await w.wait(calls), received.sort()]).toEqual([Array(3).fill(result), expected]);
 });
 
@@ -70,16 +72,16 @@ test('unconfirmed calls are not repeated as the next user', async () => {
 });
 
 test('calls between two logins never go out as the second', async () => {
-  const { w, logIn, callAll, received } = await start();
+  const { w, logIn, callAll, received } = await start('guest');
   const [, results] = await w.wait(Promise.all([logIn('ben'), callAll(), logIn('cyd')]));
   expect([results, received]).toEqual([Array(3).fill('ERR_REFUSED'), []]);
 });
 
 test.each([
-  ['ada', 'private'],
+  ['guest', 'private'],
   ['ben', 'ERR_HANDLER'],
-])("Ada's handler responds after %s has logged in", async (user, result) => {
-  const { w, leaf, logIn, cluster } = await start();
+])("a guest's handler responds after a login as %s", async (user, result) => {
+  const { w, leaf, logIn, cluster } = await start('guest');
   leaf.handle(ask, () => new Promise((done) => w.h.clock.schedule(1000, () => done('private'))));
   const response = cluster.request(leaf.id, ask, null).catch((error) => error.code);
   await w.h.clock.advance(100);
@@ -96,15 +98,15 @@ test.each([0, 1])('gateway %i replays direct messages only to their user', async
     await w.wait(cluster.broadcast(chat, 'for ada', { tag: 'user=ada' }));
     route.to = to;
     leaf.on('gap', () => seen.push('GAP'));
-    await w.wait(logIn(user));
+    await w.wait(logIn(user).catch(() => {}));
     await w.h.clock.advance(2000);
     await w.wait(cluster.send(leaf.id, chat, 'later'));
     await w.h.clock.advance(6000);
-    expect(seen).toEqual(user === 'ada' ? ['for ada', 'for ada', 'later'] : ['GAP', 'later']);
+    expect(seen).toEqual(user === 'ada' ? ['for ada', 'for ada', 'later'] : []);
   }
 });
 
-test.each(['its sender logs in', 'its receiver leaves'])('a message after a move arrives before %s', async (next) => {
+test.each(['its sender logs out', 'its receiver leaves'])('a message after a move arrives before %s', async (next) => {
   const { w, leaf, route, logIn } = await start();
   route.to = 1;
   await w.wait(leaf.reconnect());
@@ -117,7 +119,7 @@ test.each(['its sender logs in', 'its receiver leaves'])('a message after a move
   await w.h.clock.advance(100);
   await w.wait(leaf.send(moved.id, chat, 'from ada'));
   await w.h.clock.advance(20);
-  await w.wait<unknown>(next === 'its sender logs in' ? logIn('ben') : moved.leave());
+  await w.wait<unknown>(next === 'its sender logs out' ? logIn('').catch(() => {}) : moved.leave());
   await w.h.clock.advance(1000);
   expect(users).toEqual(['ada']);
 });
@@ -135,7 +137,7 @@ function delaySockets({ h }: Awaited<ReturnType<typeof clientWorld>>): void {
 }
 
 test('the first request after a login elsewhere gets its response', async () => {
-  const { w, route, logIn, callAll, received } = await start();
+  const { w, route, logIn, callAll, received } = await start('guest');
   delaySockets(w);
   route.to = 1;
   expect(await w.wait(logIn('ben').then(callAll))).toEqual(Array(3).fill('sent'));
@@ -143,7 +145,7 @@ test('the first request after a login elsewhere gets its response', async () => 
 });
 
 test.each([0, 1])('after a login at gateway %i, everyone sees the new sender', async (to) => {
-  const { w, leaf, route, logIn } = await start();
+  const { w, leaf, route, logIn } = await start('guest');
   for (const _ of range(6)) await w.addServer();
   const members = [(await w.leaf('cyd', 5)).leaf, ...w.servers.map(({ cluster }) => cluster)];
   await w.h.clock.advance(2000);
@@ -157,11 +159,11 @@ test.each([0, 1])('after a login at gateway %i, everyone sees the new sender', a
 });
 
 test("an interrupted login gets nothing from the former user's inbox", async () => {
-  const { w, leaf, route, logIn, cluster, seen } = await start();
-  cluster.handle(defineRequest('secret'), () => 'for ada');
+  const { w, leaf, route, logIn, cluster, seen } = await start('guest');
+  cluster.handle(defineRequest('secret'), () => 'for the guest');
   route.socket.hold();
   leaf.request(cluster.id, defineRequest('secret'), null).catch(() => {});
-  await w.wait(cluster.send(leaf.id, chat, 'for ada'));
+  await w.wait(cluster.send(leaf.id, chat, 'for the guest'));
   await w.h.clock.advance(20);
   delaySockets(w);
   route.to = 1;
@@ -169,15 +171,15 @@ test("an interrupted login gets nothing from the former user's inbox", async () 
   while (!w.servers[1].cluster.stats().leavesAttached) await w.h.clock.advance(1);
   await w.wait(Promise.all([interrupted, logIn('ben')]));
   await w.h.clock.advance(2000);
-  expect([seen, Buffer.concat(route.received).includes('for ada')]).toEqual([[], false]);
+  expect([seen, Buffer.concat(route.received).includes('for the guest')]).toEqual([[], false]);
 });
 
 test.each([
   [100, ['ben'], 2],
-  [100, ['guest', 'ben'], 3],
+  [100, ['ben', 'ben'], 3],
   [20_000, ['ben'], 3],
 ])("a login outlasts the former gateway's claim after %i ms: %j", async (delayMs, users, connections) => {
-  const { w, leaf, route, logIn } = await start();
+  const { w, leaf, route, logIn } = await start('guest');
   const core = w.servers[0].cluster.shell.core as Core;
   const stale = toRecord(core.members.get(leaf.id) as MemberRow, true);
   route.to = 1;
@@ -190,7 +192,7 @@ test.each([
 });
 
 test('metadata that reaches the former gateway late keeps a login', async () => {
-  const { w, leaf, route, logIn } = await start();
+  const { w, leaf, route, logIn } = await start('guest');
   for (const { cluster } of w.servers) {
     const { transport } = cluster.shell.options;
     const send = transport.send.bind(transport);
@@ -211,21 +213,6 @@ test('metadata that reaches the former gateway late keeps a login', async () => 
   await w.wait(logIn('ben'));
   await w.h.clock.advance(5000);
   expect([route.connections, w.servers[0].cluster.member(leaf.id)?.user]).toEqual([2, 'ben']);
-});
-
-test('a quick second login is not refuted for the first', async () => {
-  const { w, leaf, route, logIn } = await start();
-  const users = new Set<unknown>();
-  delaySockets(w);
-  route.to = 1;
-  await w.wait(logIn('ben'));
-  await w.h.clock.advance(100);
-  route.to = 0;
-  const { cluster } = w.servers[1];
-  cluster.on('change', () => users.add(cluster.member(leaf.id)?.user));
-  await w.wait(logIn('cyd'));
-  await w.h.clock.advance(2000);
-  expect([...users]).toEqual(['cyd']);
 });
 
 test('alternating refusals cause no loop of attempts', async () => {
@@ -271,7 +258,7 @@ test('the same refusal by several gateways is reported once', async () => {
 });
 
 test('groups, rings and quorums do not retry as the next user', async () => {
-  const { w, leaf, logIn, cluster } = await start();
+  const { w, leaf, logIn, cluster } = await start('guest');
   const [hangs, missing] = [defineRequest('hangs'), defineRequest('missing')];
   const users: unknown[] = [];
   for (const server of w.servers) server.cluster.handle(hangs, ({ from }) => new Promise(() => users.push(from.user)));
@@ -285,11 +272,11 @@ test('groups, rings and quorums do not retry as the next user', async () => {
   await w.h.clock.advance(100);
   await w.wait(logIn('ben'));
   const refused = { status: 'rejected', reason: code('ERR_REFUSED') };
-  expect([await w.wait(results), users]).toEqual([Array(3).fill(refused), ['ada']]);
+  expect([await w.wait(results), users]).toEqual([Array(3).fill(refused), [undefined]]);
 });
 
-test('a renewal as another user ends the former connection', async () => {
-  const { w, leaf, login, route } = await start();
+test("a guest's renewal as a user ends the former connection", async () => {
+  const { w, leaf, login, route } = await start('guest');
   const former = route.socket;
   login.user = 'ben';
   void w.stop(w.servers[0]);
@@ -310,7 +297,7 @@ test('a gap replaces messages that wait for a schema or handler', async () => {
 });
 
 test('an unrequested change of user also discards waiting messages', async () => {
-  const { w, leaf, login, route, cluster, seen } = await start();
+  const { w, leaf, login, route, cluster, seen } = await start('guest');
   const early = defineMessage('early');
   await w.wait(cluster.send(leaf.id, early, 1));
   login.user = 'ben';
@@ -336,7 +323,7 @@ test('a logout discards what waits behind busy handlers', async () => {
 });
 
 test('a handler may log in and publish at once', async () => {
-  const { w, leaf, logIn, cluster, channels, seen } = await start();
+  const { w, leaf, logIn, cluster, channels, seen } = await start('guest');
   (await w.wait(channels.subscribe('room'))).on(chat, ({ from }) => seen.push(from.user));
   const room = await w.wait(createChannels(leaf).subscribe('room'));
   leaf.on(chat, () => Promise.all([logIn('ben'), room.publish(chat, 1)]));
@@ -345,15 +332,54 @@ test('a handler may log in and publish at once', async () => {
   expect(seen).toEqual(['switch', 'ben']);
 });
 
-test("the next user does not inherit the former's tags", async () => {
-  const { w, leaf, logIn } = await start({
-    authorize: ({ ticket: user }) => (user === 'ada' ? { user, tags: ['admin'] } : { user }),
+test("a user does not inherit the guest's tags", async () => {
+  const { w, leaf, logIn } = await start('guest', {
+    authorize: ({ ticket: user }) => (user === 'guest' ? { tags: ['trial'] } : { user }),
   });
   await w.wait(logIn('ben'));
   expect(leaf.self.tags).toEqual(['user=ben']);
 });
 
-test('metadata, locks and open stores stay with the tab', async () => {
+test.each([
+  ['ben', 0],
+  ['ben', 1],
+  ['guest', 0],
+])("Ada's leaf is never announced as %s by gateway %i", async (user, to) => {
+  const { w, leaf, route, logIn, callAll, received } = await start();
+  const users = new Set<unknown>();
+  for (const { cluster } of w.servers) cluster.on('change', () => users.add(cluster.member(leaf.id)?.user));
+  route.to = to;
+  await expect(w.wait(logIn(user))).rejects.toEqual(code('ERR_REFUSED', OTHER_USER));
+  expect(await w.wait(callAll())).toEqual(Array(3).fill('ERR_REFUSED'));
+  await w.h.clock.advance(3000);
+  expect([[...users], received, leaf.self.user]).toEqual([['ada'], [], 'ada']);
+});
+
+test('a leaf that the cluster has forgotten keeps its user', async () => {
+  const { w, leaf, logIn, cluster } = await start();
+  await w.wait(logIn('').catch(() => {}));
+  await w.h.clock.advance(30_000);
+  for (const server of w.servers) server.cluster.forget(leaf.id);
+  const attached = cluster.stats().leavesAttached;
+  await expect(w.wait(logIn('ben'))).rejects.toThrow(OTHER_USER);
+  expect(cluster.stats().leavesAttached).toBe(attached);
+});
+
+test('a guest keeps the first user who logs in', async () => {
+  const { w, logIn } = await start('guest');
+  await w.wait(logIn('ada'));
+  await expect(w.wait(logIn('ben'))).rejects.toThrow(OTHER_USER);
+});
+
+test('a renewal as another user is refused too', async () => {
+  const { w, leaf, login } = await start();
+  login.user = 'ben';
+  void w.stop(w.servers[0]);
+  await w.h.clock.advance(3000);
+  expect([leaf.self.user, leaf.health().reasons.join()]).toEqual(['ada', expect.stringMatching(OTHER_USER)]);
+});
+
+test('metadata, locks and open stores wait for their user', async () => {
   const { w, leaf, logIn, cluster } = await start();
   const open = (name: string) => Promise.all([createStore(cluster, { name }), createStore(leaf, { name })]);
   const [kept, closed] = [await open('kept'), await open('closed')];
@@ -364,7 +390,10 @@ test('metadata, locks and open stores stay with the tab', async () => {
   await w.wait(logIn('').catch(() => {}));
   for (const [, own] of [kept, closed]) await own.map('notes').set('draft', 1);
   await w.wait(closed[1].close());
-  await w.wait(logIn('ben'));
+  await expect(w.wait(logIn('ben'))).rejects.toThrow(OTHER_USER);
+  await w.h.clock.advance(1000);
+  expect(kept[0].map('notes').get('draft')).toBeUndefined();
+  await w.wait(logIn('ada'));
   await w.h.clock.advance(60_000);
   expect([kept, closed].map(([servers]) => servers.map('notes').get('draft'))).toEqual([1, undefined]);
   expect([cluster.member(leaf.id)?.metadata, lock.signal.aborted]).toEqual([{ name: 'Ada' }, false]);
@@ -412,7 +441,9 @@ test('a full member refuses reconnect and channels.on', async () => {
 
 test('reconnect renews the socket that tabs share', async () => {
   const WebSocket = Object.assign(class extends PairSocket {}, { renew: vi.fn() });
-  const leaf = await createCluster({ transport: webSocketTransport({ gateways: 'wss://balancer/', WebSocket }) });
+  const leaf = await createCluster({
+    transport: webSocketTransport({ gateways: 'wss://balancer/', WebSocket, ticket: 'ada' }),
+  });
   await Promise.all([expect(leaf.reconnect()).rejects.toEqual(code('ERR_CLOSED')), leaf.close()]);
   expect(WebSocket.renew).toHaveBeenCalledOnce();
 });

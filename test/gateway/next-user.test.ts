@@ -1,4 +1,4 @@
-/** After a login, nothing that is for or from a leaf's former user is taken for the next one's. */
+/** A new page takes the id of a leaf. Nothing that is for or from the former user is taken for the next one's. */
 import { expect, test } from 'vitest';
 import type { Member } from '../../src/index.js';
 import { createGroup } from '../../src/modules/group/index.js';
@@ -7,47 +7,61 @@ import { openLeaf } from '../client/both-kinds.js';
 import { ask, chat, clientWorld } from '../client/world.js';
 import { code } from '../support/cluster-harness.js';
 
+const KIOSK = '00000000-0000-4000-8000-000000000001';
 const CHANGED = code('ERR_UNREACHABLE', /user .* has changed/);
 
-/** Ada's leaf and Cyd's, both at the first server. */
-async function start() {
-  const authorize = ({ ticket }: { ticket: string }) =>
-    ticket ? { tags: ['tab'], ...(ticket !== 'guest' && { user: ticket }) } : 'please log in';
+/** A kiosk with a fixed id, and Cyd's leaf, both at the first server. */
+async function start(first = 'ada') {
+  const authorize = ({ ticket }: { ticket: string }) => {
+    if (!ticket) return 'please log in';
+    return { tags: ['tab'], ...(ticket !== 'guest' && { user: ticket }), ...(ticket !== 'cyd' && { id: KIOSK }) };
+  };
   const w = await clientWorld(2, { expose: '*', authorize });
-  let user = 'ada';
-  const { leaf } = await openLeaf(w, async () => user);
+  const seen: string[] = [];
+  let user = first;
+  const open = async () => {
+    const { leaf } = await openLeaf(w, async () => user, { id: KIOSK });
+    leaf.on(chat, ({ data }) => seen.push(`${data}`));
+    leaf.handle(ask, ({ data }) => seen.push(`${data}`));
+    return leaf;
+  };
+  const page = { leaf: await open() };
   const cyd = await openLeaf(w, async () => 'cyd');
   await w.h.clock.advance(1000);
-  const seen: string[] = [];
-  leaf.on(chat, ({ data }) => seen.push(`${data}`));
-  leaf.handle(ask, ({ data }) => seen.push(`${data}`));
   cyd.leaf.on(chat, ({ data, from }) => seen.push(`${data} as ${from.user}`));
+  /** Loads a new page, unless the leaf can stay. */
   const logIn = async (next: string) => {
+    const former = page.leaf.self.user;
     user = next;
-    await w.wait(leaf.reconnect());
+    if (former && next && next !== former) {
+      await w.wait(page.leaf.close());
+      page.leaf = await open();
+    }
+    await w.wait(page.leaf.reconnect());
     await w.h.clock.advance(300);
   };
-  return { w, leaf, cyd, seen, logIn, ada: leaf.self, callers: [...w.servers.map(({ cluster }) => cluster), cyd.leaf] };
+  const callers = [...w.servers.map(({ cluster }) => cluster), cyd.leaf];
+  return { w, page, cyd, seen, logIn, ada: page.leaf.self, callers };
 }
 
 test.each(['ben', 'guest'])("calls to Ada's member reject once it is %s", async (next) => {
-  const { w, leaf, ada, callers, logIn, seen } = await start();
+  const { w, page, ada, callers, logIn, seen } = await start();
   await logIn(next);
-  for (const caller of [...callers, leaf]) {
+  for (const caller of [...callers, page.leaf]) {
     await expect(w.wait(caller.send(ada, chat, 1))).rejects.toEqual(CHANGED);
     await expect(w.wait(caller.request(ada, ask, 2))).rejects.toEqual(CHANGED);
   }
   const { cluster } = w.servers[1];
   await expect(w.wait(createStreams(cluster).open(defineStream('s'), 3, { member: ada }))).rejects.toEqual(CHANGED);
-  expect([seen, leaf.status]).toEqual([[], 'connected']);
+  expect([seen, page.leaf.status]).toEqual([[], 'connected']);
   cluster.forget(ada);
 });
 
 test('logging out does not save a tab from disconnect', async () => {
-  const { w, leaf, ada, logIn } = await start();
+  const { w, page, ada, logIn } = await start();
   await logIn('guest');
   let resumes = 0;
-  leaf.on('resumed', () => resumes++);
+  page.leaf.on('resumed', () => resumes++);
   await w.wait(w.servers[1].gateway.disconnect(ada));
   await w.h.clock.advance(3000);
   expect(resumes).toBe(1);
@@ -62,14 +76,14 @@ test('a call that waits for the first join checks the user', async () => {
 });
 
 test('ids, groups, guests and a returning user are still reached', async () => {
-  const { w, leaf, ada, callers, logIn, seen } = await start();
+  const { w, page, ada, callers, logIn, seen } = await start();
   await logIn('guest');
-  const guest = leaf.self;
+  const guest = page.leaf.self;
   await logIn('ben');
   const groups = callers.map((caller) => createGroup(caller, { tag: 'tab' }));
   await logIn('ada');
   const [{ cluster }, other] = w.servers;
-  for (const to of [leaf.id, guest, ada]) await w.wait(cluster.request(to, ask, 'direct'));
+  for (const to of [page.leaf.id, guest, ada]) await w.wait(cluster.request(to, ask, 'direct'));
   for (const group of groups) await w.wait(group.request(ask, 'group'));
   expect(seen).toEqual([...Array(3).fill('direct'), ...Array(3).fill('group')]);
   const serverForUser: Member = { ...other.cluster.self, user: 'ada' };
@@ -82,9 +96,9 @@ test.each([
   ['broadcast', 0],
   ['broadcast', 1],
 ])("a missed %s never names its sender's next user, at gateway %i", async (kind, to) => {
-  const { w, leaf, cyd, logIn, seen } = await start();
+  const { w, page, cyd, logIn, seen } = await start();
   const say = (text: string) =>
-    w.wait(kind === 'send' ? leaf.send(cyd.leaf.id, chat, text) : leaf.broadcast(chat, text));
+    w.wait(kind === 'send' ? page.leaf.send(cyd.leaf.id, chat, text) : page.leaf.broadcast(chat, text));
   let missedMs = 0;
   cyd.leaf.on('resumed', (event) => (missedMs += event.missedMs));
   cyd.route.to = undefined;
@@ -102,13 +116,13 @@ test.each([
 });
 
 test.each([0, 1])("only a guest's missed messages survive a login, at gateway %i", async (to) => {
-  const { w, leaf, cyd, logIn, seen } = await start();
+  const { w, page, cyd, logIn, seen } = await start();
   cyd.route.to = undefined;
   cyd.route.socket.terminate();
   for (const next of ['guest', 'ben']) {
-    const name = leaf.self.user ?? 'guest';
-    await w.wait(leaf.send(cyd.leaf.id, chat, `${name} sends`));
-    await w.wait(leaf.broadcast(chat, `${name} broadcasts`));
+    const name = page.leaf.self.user ?? 'guest';
+    await w.wait(page.leaf.send(cyd.leaf.id, chat, `${name} sends`));
+    await w.wait(page.leaf.broadcast(chat, `${name} broadcasts`));
     await w.h.clock.advance(100);
     await logIn(next);
   }
@@ -119,7 +133,7 @@ test.each([0, 1])("only a guest's missed messages survive a login, at gateway %i
 });
 
 test('a dropped message that was in flight is reported once', async () => {
-  const { w, leaf, cyd, logIn, seen } = await start();
+  const { w, page, cyd, logIn, seen } = await start();
   const { clock } = w.h;
   await clock.advance(11_000);
   cyd.leaf.on('gap', () => seen.push('gap'));
@@ -128,7 +142,7 @@ test('a dropped message that was in flight is reported once', async () => {
   socket.send = (data) => void clock.schedule(150, send.bind(socket, data.slice()));
   // The first arrives after the gateway has sent the second.
   for (const text of ['first', 'second']) {
-    void leaf.send(cyd.leaf.id, chat, text);
+    void page.leaf.send(cyd.leaf.id, chat, text);
     await clock.advance(100);
   }
   cyd.route.to = undefined;
@@ -142,7 +156,7 @@ test('a dropped message that was in flight is reported once', async () => {
 });
 
 test("a message held during a move never names its sender's next user", async () => {
-  const { w, leaf, cyd, logIn, seen } = await start();
+  const { w, page, cyd, logIn, seen } = await start();
   cyd.route.to = 1;
   await w.wait(cyd.reconnect());
   await w.h.clock.advance(1000);
@@ -151,16 +165,16 @@ test("a message held during a move never names its sender's next user", async ()
   await w.wait(cyd.reconnect());
   await w.h.clock.advance(20);
   cyd.leaf.on('resumed', ({ missedMs }) => missedMs > 0 && seen.push('missed'));
-  await w.wait(leaf.send(cyd.leaf.id, chat, 'ada'));
+  await w.wait(page.leaf.send(cyd.leaf.id, chat, 'ada'));
   await logIn('ben');
   await w.h.clock.advance(1000);
   expect(seen).toEqual(['missed']);
 });
 
 test('health forgets a refusal after the login', async () => {
-  const { leaf, logIn } = await start();
-  await Promise.allSettled([logIn(''), leaf.broadcast(chat, 1)]);
-  expect(leaf.health().reasons.join()).toContain('please log in');
-  await logIn('ben');
-  expect(leaf.health().reasons).toEqual([]);
+  const { page, logIn } = await start();
+  await Promise.allSettled([logIn(''), page.leaf.broadcast(chat, 1)]);
+  expect(page.leaf.health().reasons.join()).toContain('please log in');
+  await logIn('ada');
+  expect(page.leaf.health().reasons).toEqual([]);
 });

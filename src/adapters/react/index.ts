@@ -21,6 +21,7 @@ import type { Client, ClientStatus, GossipError, MessageType, Publication } from
 import type { Cluster, ClusterStatus, Codec, Member, MemberState, Message } from '../../index.js';
 import type { Channels } from '../../modules/channel/index.js';
 import type { Store } from '../../modules/store/store.js';
+import type { Login } from '../../subscriptions/login.js';
 import { type ChannelState, SharedChannels, SUBSCRIBING, type Visit } from './channels.js';
 
 export type { ChannelState } from './channels.js';
@@ -67,6 +68,8 @@ interface Provided {
 const Context = /* @__PURE__ */ createContext<Provided | undefined>(undefined);
 /** The key of the codec in a client and in `Channels`. */
 const CODEC = /* @__PURE__ */ Symbol.for('isogossip.codec');
+/** The key of the function that returns a client's current login. */
+const LOGIN = /* @__PURE__ */ Symbol.for('isogossip.login');
 const NO_MEMBERS: readonly Member[] = /* @__PURE__ */ Object.freeze([]);
 const nothing = (): undefined => undefined;
 
@@ -98,6 +101,7 @@ function provide({ client, cluster, channels }: GossipProviderProps): Provided {
   const source = client ?? channels;
   const shared = new SharedChannels({
     codec: (source as Record<symbol, Codec> | undefined)?.[CODEC],
+    login: (client as Record<symbol, () => Login> | undefined)?.[LOGIN],
     async subscribe(name, options) {
       if (source) return source.subscribe(name, options);
       throw new TypeError('a leaf needs <GossipProvider channels={createChannels(cluster)}>');
@@ -370,6 +374,7 @@ export function useSharedState<V = unknown>(name: string | undefined): ReadonlyM
  * Returns the users who are present in a channel, each with the states of their tabs.
  * @param state - makes this tab present while the component is mounted. It is sent only when its
  *   content changes. A tab has one state in each channel, so pass it in one component.
+ *   When the client's user changes, the next one is present with `{}` until the content changes.
  * @example
  * ```ts
  * import { usePresence } from 'isogossip/react';

@@ -1,7 +1,7 @@
 /**
- * Tracks when the leaves of the cluster change their user. A packet names only its sender's id, so one that a gateway
- * has held since before that change would appear to come from the next user. A guest who logs in has no former
- * user to keep apart, so that is not counted as a change.
+ * Tracks when the id of a leaf gets another user. A leaf keeps its first one, but a new page can take a fixed id. A packet
+ * names only its sender's id, so one that a gateway has held since before that change would appear to come from the next
+ * user. A guest who logs in has no former user to keep apart, so that is not counted as a change.
  */
 import { isModuleType } from '../../messages/message-types.js';
 import type { NativePacket } from '../../wire/packet.js';

@@ -33,6 +33,7 @@ const OVERLAP_MS = 1500;
 
 interface ConnectorContext extends Pick<Machine, 'nowMs' | 'random' | 'timers' | 'schedule' | 'emit' | 'count'> {
   readonly config: LeafConfig;
+  readonly requests: { failAll(why: string): void };
 }
 
 /** The other parts of the leaf. */
@@ -214,7 +215,10 @@ export class Connector {
       // Otherwise calls wait, because the next ticket may be accepted.
       const failsCalls = leaf.outbox.isLoggingIn || refusal === MISMATCH;
       this.isDenied = failsCalls && !temporary;
-      if (this.isDenied) leaf.outbox.refuse(message);
+      if (this.isDenied) {
+        core.requests.failAll(why);
+        leaf.outbox.refuse(message);
+      }
       core.emit({ type: 'refused', error: new GossipError('ERR_REFUSED', message, { temporary }), failsCalls });
     }
     const mostMs = isInUse ? Math.min(IN_USE_RETRY_MS, reconnect.pauseMaxMs(false)) : reconnect.pauseMaxMs(!temporary);

@@ -57,7 +57,9 @@ export function openHub(Real: WebSocketConstructor, options: MuxSocketOptions, o
     const [url, protocols, afterMs = 0] = JSON.parse(wanted) as [string, string[], number?];
     const target = targetOf(url, protocols);
     const [latest, about] = [...muxes].filter(([, one]) => one.target === target).at(-1) ?? [];
-    if (latest && about && about.openedMs > afterMs && !closing.has(latest)) return latest;
+    // A time in the future means that the clock was set back, so the connection may be older than it seems.
+    const isRecent = about && (!afterMs || (about.openedMs > afterMs && about.openedMs <= Date.now() + 1));
+    if (latest && isRecent && !closing.has(latest)) return latest;
     const mux: Mux = createMux(new Real(url, [MUX_PROTOCOL, ...protocols]), {
       ...options,
       onEnd: () => muxes.delete(mux),

@@ -60,9 +60,12 @@ interface TabSession {
 }
 
 /**
- * Creates a WebSocket class for `webSocketTransport({ WebSocket: sharedTabs() })`. Its sockets are
+ * Creates a WebSocket class for the option `WebSocket` of a client or leaf. Its sockets are
  * channels of one real connection per URL and origin. Each worker counts as a tab. When the leading
  * tab closes, the sockets of all tabs close and can reconnect at once.
+ *
+ * Pass a `ticket` too, and check only that in `authorize`, which gets no cookies of a shared connection. A page
+ * without a ticket opens a new connection when it starts, to send its current cookies.
  *
  * Sharing needs Web Locks, BroadcastChannel and a server that selects the subprotocol
  * `isogossip.mux`, as `webSocketListener` does. Otherwise each tab opens its own connection.
@@ -72,8 +75,9 @@ interface TabSession {
  * import { sharedTabs } from 'isogossip/transport/shared-tabs';
  * import { webSocketTransport } from 'isogossip/transport/websocket';
  *
- * const gateways = ['wss://a.example.org/gossip'];
- * const member = await createCluster({ transport: webSocketTransport({ gateways, WebSocket: sharedTabs() }) });
+ * const ticket = async () => (await fetch('/ticket', { method: 'POST' })).text();
+ * const transport = webSocketTransport({ gateways: '/gossip', ticket, WebSocket: sharedTabs() });
+ * const member = await createCluster({ transport });
  * ```
  */
 export function sharedTabs(given: SharedTabsOptions = {}): WebSocketConstructor {
@@ -88,7 +92,7 @@ export function sharedTabs(given: SharedTabsOptions = {}): WebSocketConstructor 
   const sharing = new Set<string>();
   let renewedMs: number | undefined;
   return class extends FallbackSocket {
-    /** Called by `client.reconnect()`: later sockets need a connection that was opened with the current cookies. */
+    /** Called by `reconnect()`, and without a ticket: later sockets need a connection that was opened with the current cookies. */
     static renew(): void {
       renewedMs = Date.now();
     }

@@ -178,9 +178,9 @@ test('a message that arrives during leave() does not wait', async () => {
   await h.within(left, 2000);
 });
 
-test("messages that wait never reach a leaf's next user", async () => {
-  let user = 'ada';
-  const { h, gateways, leaf, member, logs } = await blocked({ authorize: () => ({ user }) });
+test('messages that wait for a guest never reach the user', async () => {
+  let user = '';
+  const { h, gateways, leaf, member, logs } = await blocked({ authorize: () => !user || { user } });
   await member.send(leaf.id, note, 1);
   await h.clock.advance(100);
   user = 'ben';

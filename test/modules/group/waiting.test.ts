@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { type Cluster, RequestError } from '../../../src/index.js';
 import { createGroup } from '../../../src/modules/group/index.js';
-import { openLeaf } from '../../client/both-kinds.js';
+import { authorize, openLeaf } from '../../client/both-kinds.js';
 import { clientWorld, range } from '../../client/world.js';
 import { code } from '../../support/cluster-harness.js';
 import { fleet, never, work } from './fleet.js';
@@ -166,10 +166,10 @@ test('a refusing member is asked once, and others are awaited', async () => {
   expect([await w.wait(responses, 250), asked.length]).toEqual([['done', 'done'], 2]);
 });
 
-test("a waiting call never runs as a leaf's next user", async () => {
-  const w = await clientWorld(1, { expose: [work, { leaves: 'none' }] }, { tags: ['worker'] });
+test("a guest's waiting call never runs as the user", async () => {
+  const w = await clientWorld(1, { expose: [work, { leaves: 'none' }], authorize }, { tags: ['worker'] });
   const users: unknown[] = [];
-  let user = 'ada';
+  let user = 'guest';
   const { leaf } = await openLeaf(w, async () => user);
   await w.wait(leaf.join());
   const calls = ['worker', 'nobody'].map((tag) =>

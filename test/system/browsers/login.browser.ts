@@ -110,6 +110,7 @@ test('a shared tab reconnects with the current cookies', SLOW, async () => {
       await client[method]();
       return client.user;
     }, call);
+  // All pages have started before the first socket opens, so they share it.
   for (const tab of [leader, second]) expect(await userAfter(tab, 'whenReady')).toBe('guest');
   await logIn('ada');
   expect([await userAfter(second, 'reconnect'), await userAfter(third, 'whenReady')]).toEqual(['ada', 'ada']);

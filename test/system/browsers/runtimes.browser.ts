@@ -84,7 +84,8 @@ test.each([
         `visit('${kind}', '${url}')`,
       );
       const where = `${kind} in ${browser.browserType().name()}`;
-      expect(results, where).toEqual(['ERR_REFUSED', 'ada', 'ben', 'ERR_REFUSED', 'ada']);
+      const ben = kind === 'leaf' ? 'ERR_REFUSED' : 'ben';
+      expect(results, where).toEqual(['ERR_REFUSED', 'ada', ben, 'ERR_REFUSED', 'ada']);
       // The requests and responses have 720 kB.
       expect(bytes, where).toBeLessThan(20_000);
     }

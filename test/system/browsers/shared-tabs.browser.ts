@@ -137,7 +137,7 @@ describe.each(Object.entries(browsers))('%s', (name, launch) => {
     try {
       const pages = (await Promise.all([newPage(), newPage(), newPage()])) as [Page, Page, Page];
       const ids: string[] = [];
-      for (const page of pages) ids.push(await ask(page, 'leaf', gateway.url, true));
+      for (const page of pages) ids.push(await ask(page, 'leaf', gateway.url, true, { ticket: 'tab' }));
       await Promise.all(pages.map((page) => ask(page, 'sees', [...ids, member.id])));
       expect([gateway.leaves, connections]).toEqual([3, 1]);
       expect(await ask(pages[1], 'sum', ids[2], [2, 3])).toBe(5);

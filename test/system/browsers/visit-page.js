@@ -22,18 +22,17 @@ async function visit(user) {
   leaf.on('joined', ({ member }) => members.add(member.id));
   leaf.on('left', ({ member }) => members.delete(member.id));
   leaf.on('state', ({ member }) => member.state === 'dead' && members.delete(member.id));
-  const lobby = await createChannels(leaf).subscribe('leaves', { presence: user });
+  await createChannels(leaf).subscribe('leaves', { presence: user });
   const room = await connect(options).subscribe('clients', { presence: user });
   room.on(note, ({ data }) => notes.push(data));
   const actions = {
     follow: () => location.assign(`/next${location.search}`),
     back: () => history.back(),
     async logIn() {
-      lobby.setPresence(undefined);
-      user = '';
-      await leaf.reconnect().catch(() => {});
-      user = 'ben';
+      for (user of ['', 'ben']) await leaf.reconnect().catch(({ code }) => notes.push(code));
+      user = 'ada';
       await leaf.reconnect();
+      notes.push('back');
     },
   };
   leaf.handle(defineRequest('act'), ({ data }) => void setTimeout(actions[data], 100));

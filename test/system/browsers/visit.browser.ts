@@ -86,16 +86,14 @@ function declare(released: Version): void {
       for (const room of [leaves, clients]) await expect.poll(() => room.users().has('ada'), SOON).toBe(true);
 
       await cluster.request(ada, act, 'logIn');
-      const ben = await tabOf('ben');
-      await expect(cluster.send(ada, note, 'to Ada')).rejects.toMatchObject({ code: 'ERR_UNREACHABLE' });
-      await cluster.send(ben, note, 'to Ben');
-      await expect.poll(state, SOON).toMatchObject({ notes: [...missed, 'to Ben'] });
+      const afterLogins = { notes: ['ERR_REFUSED', 'ERR_REFUSED', 'back', ...missed] };
+      await expect.poll(() => state().catch(() => {}), SOON).toMatchObject(afterLogins);
       expect((await state()).health).not.toContain('please log in');
       expect(leaves.users().has('ben')).toBe(false);
 
       await crash();
       server = await start(gateway, site);
-      await tabOf('ben');
+      await tabOf('ada');
       await expect.poll(async () => (await state()).members, SOON).toContain(server.cluster.id);
       expect((await state()).members).not.toContain(cluster.id);
     });

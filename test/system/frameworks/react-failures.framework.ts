@@ -24,7 +24,7 @@ beforeEach(() => {
 afterEach(() => void vi.restoreAllMocks());
 
 /** A page with one row for each channel. */
-function createPage(props: GossipProviderProps, presence?: string) {
+function createPage(props: GossipProviderProps, presence?: string | object) {
   const container = { nodeType: 1, tagName: 'div', addEventListener() {}, ownerDocument: null };
   const root = createRoot(container as unknown as Element);
   onTestFinished(() => root.unmount());
@@ -32,7 +32,8 @@ function createPage(props: GossipProviderProps, presence?: string) {
   const received: unknown[] = [];
   function Row({ name }: { name: string }) {
     rows[name] = useChannel(name);
-    usePresence(name, presence);
+    // A new object at each render, as pages write it.
+    usePresence(name, structuredClone(presence));
     useMessage(name, chat, ({ data }) => received.push(data));
     return null;
   }
@@ -275,4 +276,29 @@ test('a channel that may not read keeps its error after a reconnect', async () =
   client.route.socket.terminate();
   await w.h.clock.advance(2000);
   expect([client.status, rows.room?.error]).toEqual(['connected', code('ERR_REFUSED')]);
+});
+
+test.each(['stays open', 'is closed meanwhile'])('the next user gets no presence in a channel that %s', async (how) => {
+  const w = await clientWorld(1, { authorizeChannel: ({ user }) => user !== 'eve' });
+  const watcher = await w.wait(w.client('cyd').subscribe('room'));
+  const states = new Set<string>();
+  watcher.on('presence', () => states.add(JSON.stringify(watcher.users().get('ben') ?? 'absent')));
+  let user = 'ada';
+  const client = w.client('', 0, { ticket: () => user });
+  const presence = { name: 'Ada' };
+  const { show } = createPage({ client }, presence);
+  show('room');
+  await w.h.clock.advance(1000);
+  for (user of how === 'stays open' ? ['ben'] : ['eve', 'ben']) {
+    const login = client.reconnect();
+    show('room');
+    await w.wait(login);
+    await w.h.clock.advance(1000);
+    show('room');
+  }
+  await w.h.clock.advance(1000);
+  presence.name = 'Ben';
+  show('room');
+  await w.h.clock.advance(1000);
+  expect([...states]).toEqual(['"absent"', '[{}]', '[{"name":"Ben"}]']);
 });

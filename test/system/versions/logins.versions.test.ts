@@ -53,21 +53,24 @@ await describeReleases('logins of leaves with a released version', (released) =>
       );
     };
     expect(await sendAs('no session')).toEqual(['ERR_REFUSED', 'ERR_REFUSED']);
-    expect((await Promise.all([sendAs('ada'), sendAs('ben')])).flat()).toEqual(['ok', 'ERR_REFUSED', 'ok', 'ok']);
-    await expect.poll(() => seen, SOON).toEqual(['ben user=ben']);
+    expect(await sendAs('ben')).toEqual(['ERR_REFUSED', 'ERR_REFUSED']);
+    expect(await sendAs('ada')).toEqual(['ok', 'ok']);
+    await expect.poll(() => seen, SOON).toEqual(['ada user=ada']);
   });
 
-  test('a released leaf returns as the next user', async () => {
+  test('a released leaf returns only as its first user', async () => {
     const { cluster, gateway } = await startGateway(today);
     const { leaf, login } = await startLeaf(released, gateway.url);
     const seen: unknown[] = [];
     leaf.on(chat, ({ data }) => seen.push(data));
     login.ticket = 'ben';
     await gateway.disconnect({ user: 'ada' });
-    const user = () => leaf.join().then(() => cluster.member(leaf.id)?.user);
-    await expect.poll(user, SOON).toBe('ben');
-    await cluster.send(leaf.id, chat, 'for ben');
-    await expect.poll(() => seen, SOON).toEqual(['for ben']);
+    await expect(leaf.reconnect()).rejects.toThrow('belongs to another user');
+    expect(cluster.member(leaf.id)?.user).toBe('ada');
+    login.ticket = 'ada';
+    await leaf.reconnect();
+    await cluster.send(leaf.id, chat, 'for ada');
+    await expect.poll(() => seen, SOON).toEqual(['for ada']);
   });
 
   test('a leaf gets sendToUser from a released gateway', async () => {
@@ -111,6 +114,7 @@ await describeReleases('logins with a released version', (released) => {
     ticket = 'no session';
     await expect(client.reconnect()).rejects.toMatchObject({ code: 'ERR_REFUSED', temporary: false });
     ticket = 'ben';
+    if (kind === 'leaf') return expect(client.reconnect()).rejects.toThrow('belongs to another user');
     await client.reconnect();
     await expect
       .poll(() => [('self' in client ? client.self : client).user, seen.at(-1), room.receiving], SOON)

@@ -1,5 +1,5 @@
 /**
- * Users log in and out on shared devices, clients and leaves, while servers send each of them numbered notices. A
+ * Users log in and out on shared devices, where a leaf refuses all but its first user, while servers send each of them numbered notices. A
  * device gets only the notices of its user, and misses none without a `gap`. A response is always for the user who made
  * the request, also if a ring has retried it.
  */
@@ -37,6 +37,8 @@ interface Device {
   /** No notice to its user may be missing from this time on. */
   sinceMs: number;
   readonly received: Set<number>;
+  /** The only user that it admits, if it is a leaf. */
+  owner?: string | undefined;
   readonly connection: { reconnect(): Promise<unknown> };
 }
 
@@ -83,6 +85,7 @@ export class Logins implements Workload {
     const { app } = this;
     const { cluster } = leaf;
     const device = this.#listen(leaf, cluster, createChannels(cluster));
+    device.owner = device.user;
     const ring = createRing(cluster, { tag: TAG });
     this.#ask(leaf, device, 'request', () => cluster.request(app.pick(app.servers).cluster.id, whoami, null));
     this.#ask(leaf, device, 'ring request', () => ring.request(app.random.uint32(), whoamiLater, null));
@@ -128,10 +131,11 @@ export class Logins implements Workload {
    * Changes the user of a device; `undefined` logs out.
    * @param server - disconnects the former user. Applications may forget that.
    */
-  async change(browser: Process, user: string | undefined, server?: Server): Promise<void> {
+  async change(browser: Process, session: string | undefined, server?: Server): Promise<void> {
     const device = this.#devices.get(browser) as Device;
-    const former = device.session;
-    this.app.log(`${browser.name} changes from ${former} to ${user}`);
+    const user = !device.owner || device.owner === session ? session : undefined;
+    const former = device.user;
+    this.app.log(`${browser.name} changes from ${former} to ${session}`);
     if (former && server) {
       device.session = undefined;
       await server.run(() => server.gateway?.disconnect({ user: former }));
@@ -139,7 +143,8 @@ export class Logins implements Workload {
     await browser.run(async () => {
       this.#check(browser, device, browser.nowMs - 1500);
       if (user && !device.user) device.loginMs = browser.nowMs;
-      device.session = device.user = user;
+      device.session = session;
+      device.user = user;
       device.lastUser = user ?? device.lastUser;
       // The new user's notices count from the end of the call. The same user's are never interrupted.
       if (user !== former) device.sinceMs = Infinity;
