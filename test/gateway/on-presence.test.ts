@@ -63,6 +63,15 @@ const FAILURES: Record<string, OnPresence> = {
 };
 
 describe.each(KINDS)('a %s', (kind) => {
+  test('a returned error refuses like a thrown one', async () => {
+    const refusal = () => new RequestError('rude', 'be kind');
+    const { w, client } = await startBrowser(kind, 'ada', { onPresence: refusal, onPublish: async () => refusal() });
+    const present = w.wait(client.subscribe('room', { presence: 'rude' }));
+    await expect(present).rejects.toEqual(code('ERR_INVALID_DATA', /be kind/));
+    const room = await w.wait(client.subscribe('room'));
+    await expect(w.wait(room.publish(chat, 'rude'))).rejects.toMatchObject({ code: 'rude' });
+  });
+
   test('false refuses a first state and an update', async () => {
     const { w, client } = await startBrowser(kind, 'ada', { onPresence: ({ state }) => state !== 'rude' });
     const seen = watch(await w.wait(w.client('ben').subscribe('room')));

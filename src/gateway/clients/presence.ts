@@ -64,6 +64,7 @@ export function reviewPresence(
     const call = () => requireSynchronous(onPresence?.(event), 'onPresence');
     const result = onPresence && shell.options.tracer.run('gateway', 'onPresence', call, { user: from.user });
     if (failure) throw failure;
+    if (result instanceof Error) throw result;
     if (result === false) {
       shell.count('leafNotAllowed');
       return new GossipError('ERR_INVALID_DATA', "the gateway's onPresence refused the state");

@@ -122,6 +122,7 @@ export class Saves {
       () => shell.options.tracer.run('gateway', 'onPublish', () => onPublish(event), origin),
       (result) => {
         hasEnded = true;
+        if (result instanceof Error) return reject(result);
         if (result === false) {
           unwatch();
           shell.count('leafNotAllowed');
