@@ -50,6 +50,7 @@ describe('an error names the option and the fix', () => {
       'option tags is unknown; did you mean tag? Valid names: tag, reliable',
       () => cluster.broadcast(note, 1, any({ tags: ['web'] })),
     ],
+    ['option tag is null; omit it', () => cluster.broadcast(note, 1, { tag: any(null) })],
     ['option tag is an object (Array); it must be a string', () => cluster.broadcast(note, 1, { tag: any(['web']) })],
     ['option tag is unknown; valid names: reliable', () => cluster.send(cluster.id, note, 1, any({ tag: 'web' }))],
     [
