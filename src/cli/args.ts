@@ -212,6 +212,7 @@ function readGatewayFlags(values: ReturnType<typeof parse<typeof OPTIONS>>['valu
     return undefined;
   }
   if (values.expose && values['expose-all']) throw bad('pass either --expose or --expose-all');
+  if (values.expose?.includes('*')) throw bad('--expose has no wildcards; name each type, or pass --expose-all');
   const types = values['expose-all'] ? '*' : values.expose?.map((text) => messageType('expose', text));
   const missing = [
     !values['allow-anonymous'] && '--allow-anonymous, because it has no login and admits everybody',

@@ -67,7 +67,7 @@ describe('options', () => {
     ['member --gateway 127.0.0.1:0 --expose chat', /^--gateway needs --allow-anonymous/],
     ['member --gateway 127.0.0.1:0 --allow-anonymous', /^--gateway needs --expose TYPE/],
     ['member --gateway 127.0.0.1:0 --allow-anonymous --expose chat --expose-all', /either --expose or --expose-all/],
-    ['member --gateway 127.0.0.1:0 --allow-anonymous --expose *', /names have no wildcards/],
+    ['member --gateway 127.0.0.1:0 --allow-anonymous --expose *', /no wildcards.*--expose-all/],
     ['member --gateway 127.0.0.1:0 --allow-anonymous --expose 5', /128/],
     ['member --transport ws --tcp-only', /--tcp-only needs --transport socket/],
     ['member --default-port 70000', /defaultPort must be a port from 1 to 65535/],

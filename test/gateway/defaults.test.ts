@@ -1,9 +1,10 @@
 /** Whom a gateway admits with few options, and which options it needs in order to start. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createGateway, type Exposed, type GatewayOptions, type Verdict } from '../../src/gateway/gateway.js';
-import { defineMessage, defineRequest, defineStream } from '../../src/index.js';
+import { type Cluster, defineMessage, defineRequest, defineStream } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
+import { recorder } from '../support/cluster-harness.js';
 
 const chat = defineMessage('chat');
 const ask = defineRequest('ask');
@@ -11,9 +12,9 @@ const authorize = () => true;
 
 async function start(options: GatewayOptions) {
   const warn = vi.fn();
-  const test = await createTestCluster(1, { logger: { warn } });
+  const test = await createTestCluster(1, { logger: { ...recorder(), warn } });
   onTestFinished(() => test.close());
-  const [server] = test.members;
+  const server = test.members[0] as Cluster;
   const gateway = await createGateway(server, { url: 'ws://localhost/', channels: createChannels(server), ...options });
   /** Resolves with `admitted`, or with the error's message. */
   const visit = async (kind: 'client' | 'leaf') => {

@@ -6,7 +6,7 @@ import { createTestCluster } from '../../src/testing/index.js';
 async function start(...expose: Exposed[]) {
   const cluster = await createTestCluster(1);
   onTestFinished(() => cluster.close());
-  return createGateway(cluster.members[0], { authorize: () => true, url: 'ws://localhost/', expose });
+  return createGateway(await cluster.add(), { authorize: () => true, url: 'ws://localhost/', expose });
 }
 
 test.each<[string, Exposed]>([
