@@ -6,6 +6,7 @@ const list = (id, items) =>
     ...items.map((item) => Object.assign(document.createElement('li'), { textContent: item })),
   );
 
+element('ticket').value = sessionStorage.getItem('ticket') ?? '';
 const name = `page ${Math.floor(Math.random() * 1000)}`;
 const cluster = await createCluster({
   transport: webSocketTransport({ gateways: '/gossip', ticket: () => element('ticket').value }),
@@ -34,10 +35,12 @@ element('form').addEventListener('submit', (event) => {
   element('text').value = '';
 });
 
-// The gateway checks the ticket only when a tab connects.
-element('ticket').addEventListener('change', () =>
-  cluster.reconnect().catch((error) => say('not logged in', error.message)),
-);
+// The gateway checks the ticket only when a tab connects. A leaf keeps its first user, so another one needs a new page.
+element('ticket').addEventListener('change', () => {
+  sessionStorage.setItem('ticket', element('ticket').value);
+  if (cluster.self.user) location.reload();
+  else cluster.reconnect().catch((error) => say('not logged in', error.message));
+});
 
 const show = () => {
   element('state').textContent = cluster.status === 'connected' ? `I am ${nameOf(cluster.self)}` : 'not connected';
