@@ -116,8 +116,8 @@ export type OnPublishOf<Entry, Login = unknown> = <Call>(
 
 /**
  * Sees each message from a browser before it is delivered. The sender's next message waits for it. Return `false` or
- * throw to reject the message; only a `RequestError` is shown to the sender. After any other result, the message is
- * delivered even if its sender is gone, or subscribers get a `gap`.
+ * an error, or throw, to reject the message; only a `RequestError` is shown to the sender. After any other result, the
+ * message is delivered even if its sender is gone, or subscribers get a `gap`.
  */
 export type OnPublish<Event = PublishEvent, Login = unknown> = <Call>(
   // biome-ignore lint/suspicious/noExplicitAny: it must fit the `replace` of every exposed type
@@ -139,8 +139,8 @@ export interface PresenceEvent {
 
 /**
  * Sees each presence state of a browser that has the right `presence`, also after each reconnect, but no removal.
- * If it throws, or returns `false` or a promise, the state counts as one that fails the `presence` schema; only the
- * message of a `RequestError` is shown to the sender. Any other result is ignored.
+ * If it throws, or returns `false`, an error or a promise, the state counts as one that fails the `presence` schema;
+ * only the message of a `RequestError` is shown to the sender. Any other result is ignored.
  */
 export type OnPresence<Login = unknown> = (event: PresenceEvent & { readonly from: Login }) => unknown;
 
