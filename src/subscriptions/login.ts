@@ -6,10 +6,7 @@ export interface Login {
   user?: string | undefined;
 }
 
-/** The state with which a user is present in place of the former user's. */
-export const NO_STATE = {};
-
 /** Whether what was set during a login must be kept from this user. */
-export function isOfOtherUser(login: Login | undefined, user: string | undefined): boolean {
-  return login?.user !== undefined && login.user !== user;
+export function isOfOtherUser(login: Login, user: string | undefined): boolean {
+  return login.user !== undefined && login.user !== user;
 }

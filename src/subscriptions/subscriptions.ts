@@ -17,7 +17,7 @@ import type { ToClient } from '../wire/client-packets.js';
 import { STATE_PENDING, STATE_SENT } from '../wire/envelope.js';
 import { Calls, type Line, toError } from './calls.js';
 import type { Entry } from './entry.js';
-import { isOfOtherUser, type Login, NO_STATE } from './login.js';
+import { isOfOtherUser, type Login } from './login.js';
 import { checkChannelName, isSameBytes, PRESENCE_BYTES_MAX } from './port.js';
 import { Publishers } from './publishers.js';
 import { STATE_WAIT_MS } from './shared-state.js';
@@ -176,7 +176,7 @@ export class Subscriptions {
 
   #choosePresence(entry: Entry, user: string | undefined): void {
     const { call, given } = entry;
-    entry.presence = given.presence && isOfOtherUser(given.login, user) ? this.encode(NO_STATE) : given.presence;
+    entry.presence = given.presence && isOfOtherUser(given.login, user) ? this.encode({}) : given.presence;
     // The state follows as an update, because one that the schema refuses would fail a first subscribe.
     if (call?.packet.kind === 'subscribe' && call.packet.presence !== entry.presence)
       call.packet = { ...call.packet, presence: undefined };

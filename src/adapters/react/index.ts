@@ -21,8 +21,7 @@ import type { Client, ClientStatus, GossipError, MessageType, Publication } from
 import type { Cluster, ClusterStatus, Codec, Member, MemberState, Message } from '../../index.js';
 import type { Channels } from '../../modules/channel/index.js';
 import type { Store } from '../../modules/store/store.js';
-import type { Login } from '../../subscriptions/login.js';
-import { type ChannelState, SharedChannels, SUBSCRIBING, type Visit } from './channels.js';
+import { type ChannelState, type Login, SharedChannels, SUBSCRIBING, type Visit } from './channels.js';
 
 export type { ChannelState } from './channels.js';
 
