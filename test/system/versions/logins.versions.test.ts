@@ -54,6 +54,7 @@ await describeReleases('logins of leaves with a released version', (released) =>
     };
     expect(await sendAs('no session')).toEqual(['ERR_REFUSED', 'ERR_REFUSED']);
     expect(await sendAs('ben')).toEqual(['ERR_REFUSED', 'ERR_REFUSED']);
+    await expect.poll(() => cluster.member(leaf.id)?.state, SOON).toBe('leaving');
     expect(await sendAs('ada')).toEqual(['ok', 'ok']);
     await expect.poll(() => seen, SOON).toEqual(['ada user=ada']);
   });
