@@ -64,6 +64,21 @@ test('leave() gives a silent link up after 2 s', async () => {
   expect(seen).toEqual({ arrived: [], resolved: [], errors: new Set(['ERR_CLOSED']) });
 });
 
+test('leave() waits for a long message at 48 kbit/s', async () => {
+  const { h, link, seen, send, leave } = await start({});
+  const socket = link.socket as NonNullable<typeof link.socket>;
+  const write = socket.send.bind(socket);
+  let freeMs = 0;
+  socket.send = (data) => {
+    freeMs = Math.max(freeMs, h.clock.now()) + (typeof data === 'string' ? data.length : data.byteLength) / 6;
+    h.clock.schedule(freeMs - h.clock.now(), () => write(data));
+  };
+  send(1, 60_000);
+  send(1);
+  await leave(15_000);
+  expect(seen).toEqual({ arrived: [0, 1], resolved: [0, 1], errors: new Set() });
+});
+
 test('a closing page sends a whole burst, and resolves nothing', async () => {
   const { seen, send, leave } = await start({});
   send(400);
