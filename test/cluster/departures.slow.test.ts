@@ -244,7 +244,7 @@ test('a gateway that leaves introduces its new leaf', async () => {
   deaf.add(b.address);
   const leaf = await h.leafAt(a);
   void leaf.broadcast(note, 'last').catch(() => {});
-  await h.within(leaf.leave(), 100);
+  await h.within(leaf.leave({ timeoutMs: 0 }), 100);
   deaf.clear();
   expect(b.member(leaf.id)).toBeUndefined();
   await h.within(a.leave(), 500);
