@@ -66,7 +66,7 @@ test('leave() gives a silent link up after 2 s', async () => {
 
 test('leave() waits for a long message at 48 kbit/s', async () => {
   const { h, link, seen, send, leave } = await start({});
-  const socket = link.socket as NonNullable<typeof link.socket>;
+  const socket = link.socket?.peer as NonNullable<typeof link.socket>;
   const write = socket.send.bind(socket);
   let freeMs = 0;
   socket.send = (data) => {
