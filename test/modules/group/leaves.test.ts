@@ -8,10 +8,11 @@ import { createTestCluster } from '../../../src/testing/index.js';
 const note = defineMessage<string>('note');
 const stock = defineRequest<null, number>('stock');
 const metadata = { role: 'database' };
+const QUIET = { debug() {}, info() {}, warn() {}, error() {} };
 
 async function start() {
   const warn = vi.fn();
-  const cluster = await createTestCluster(2, { logger: { warn }, metadata });
+  const cluster = await createTestCluster(2, { logger: { ...QUIET, warn }, metadata });
   onTestFinished(() => cluster.close());
   const [web, other] = cluster.members as [Cluster, Cluster];
   const gateway = await createGateway(web, {
@@ -20,7 +21,7 @@ async function start() {
     expose: [{ leaves: true }, note, stock],
   });
   const open = async (ticket = () => 'valid') => {
-    const tab = await cluster.addLeaf(gateway, { ticket, metadata, logger: {} });
+    const tab = await cluster.addLeaf(gateway, { ticket, metadata, logger: QUIET });
     await cluster.advance(2000);
     return tab;
   };

@@ -5,10 +5,11 @@ import { defineMessage } from '../../../src/index.js';
 import { createTestCluster } from '../../../src/testing/index.js';
 
 const chat = defineMessage<string>('chat');
+const QUIET = { debug() {}, info() {}, warn() {}, error() {} };
 
 /** Ada is in the room blue, and Ben in red. Both start at the first of two gateways. */
 async function start() {
-  const cluster = await createTestCluster(2, { logger: {} });
+  const cluster = await createTestCluster(2, { logger: QUIET });
   onTestFinished(() => cluster.close());
   const gateways = await Promise.all(
     cluster.members.map((member, index) =>
@@ -24,7 +25,7 @@ async function start() {
     const state = { room, gateway: 0, heard: [] as string[] };
     const tab = await cluster.addLeaf(
       { accept: (socket, info) => gateways[state.gateway]?.accept(socket, info) } as (typeof gateways)[number],
-      { ticket: () => user + state.room, logger: {} },
+      { ticket: () => user + state.room, logger: QUIET },
     );
     tab.on(chat, ({ data }) => void state.heard.push(data));
     tab.on('gap', () => void state.heard.push('gap'));

@@ -156,7 +156,7 @@ describe('events', () => {
 
   test('are not split for a server of 0.9.0', async () => {
     const warn = vi.fn();
-    const { a, b, c } = await three({}, { logger: { warn } });
+    const { a, b, c } = await three({}, { logger: { ...console, debug() {}, info() {}, warn } });
     await createChannels(c.member).subscribe('socket.io:#/', { user: 'old', presence: [c.member.id, 0] });
     await until(async () => expect(await a.io.of('/').adapter.serverCount()).toBe(4));
     a.io.to(b.socket.id).emit('whole', Buffer.alloc(2_000_000));
