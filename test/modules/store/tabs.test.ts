@@ -13,7 +13,7 @@ const READ_ONLY = code('ERR_REFUSED', /\{ store: "default", write: true \}/);
 async function world(write: boolean, limits: GatewayOptions['limits'] = {}) {
   const h = new Harness();
   const member = await h.member({ preset: 'wan' });
-  const expose = [{ leaves: true }, { store: 'default', write }];
+  const expose = [{ leaves: true as const }, { store: 'default', write }];
   const gateway = await createGateway(member, { url: URL, authorize: () => ({ limits }), expose });
   const logger = recorder();
 
