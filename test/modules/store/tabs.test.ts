@@ -22,10 +22,10 @@ async function world(write: boolean, limits: GatewayOptions['limits'] = {}) {
     const gateways = new Map([[URL, undefined as unknown as Gateway]]);
     const leaf = await h.leaf(gateways, { logger, preset: 'wan' });
     const store = await createStore(leaf, options);
-    const connect = async () => {
+    const connect = async (waitMs = 3000) => {
       gateways.set(URL, gateway);
       await h.within(leaf.join(), 5000);
-      await h.clock.advance(3000);
+      await h.clock.advance(waitMs);
     };
     return { leaf, store, connect };
   }
@@ -139,10 +139,11 @@ describe('acks', () => {
   test('of tabs count if no server keeps the store', async () => {
     const { h, tab, load } = await world(true);
     const other = await tab();
-    const { store, connect } = await load();
-    const write = store.set('a', 1, { acks: 1 });
-    await connect();
-    await h.within(write, 100);
+    await tab();
+    // It compares with the server last.
+    const { store, connect } = await load({ random: () => 0.99 });
+    await connect(100);
+    await h.within(store.set('a', 1, { acks: 1 }), 300);
     expect(other.store.get('a')).toBe(1);
   });
 });
