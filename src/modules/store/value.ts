@@ -4,7 +4,7 @@ import { GossipError } from '../../base/errors.js';
 import { normalizeValue } from '../../base/normalize.js';
 
 /** The deepest nesting of lists and maps. Source: `limits.depthMax` of a cluster, less the levels of a message. */
-const DEPTH_MAX = 60;
+export const DEPTH_MAX = 60;
 
 /** A copy of a value. */
 export interface Kept {
