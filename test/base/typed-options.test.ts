@@ -141,12 +141,7 @@ describe('an error names the option and the fix', () => {
 });
 
 test('normalizes origins to the form that browsers send', () => {
-  const allowed = (origins: string[], origin: string) =>
-    allowsOrigin(
-      readOrigins(origins, () => {}),
-      origin,
-      'gateway',
-    );
+  const allowed = (origins: string[], origin: string) => allowsOrigin(readOrigins(origins), origin, 'gateway');
   for (const typed of ['https://a.test/', 'https://A.Test', ' https://a.test ', 'https://a.test:443', '*'])
     expect(allowed([typed], 'https://a.test'), typed).toBe(true);
   expect(allowed(['chrome-extension://abc'], 'chrome-extension://abc')).toBe(true);

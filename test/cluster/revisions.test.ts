@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { OLDEST_REVISION, REVISION } from '../../src/base/features.js';
 import type { Cluster } from '../../src/index.js';
+import type { Members } from '../../src/protocol/membership/members.js';
 import { type MemberRow, toRecord } from '../../src/protocol/membership/row.js';
 import { gossipV1 } from '../../src/v1.js';
 import { Harness, recorder } from '../support/cluster-harness.js';
@@ -69,8 +70,8 @@ test('an old member that another seed admitted causes a warning', async () => {
   const [member, seed] = await h.pair({ logger }, {});
   const old = announcing(OLDEST_REVISION - 1, await h.member());
   // A seed of 0.9.0 admits it, and passes its record on.
-  const record = toRecord(old.shell.core.members.self, true);
-  member.shell.core.members.merge(record, seed.id);
+  const record = toRecord(old.shell.core.members.self as MemberRow, true);
+  (member.shell.core.members as Members).merge(record, seed.id);
   await h.clock.advance(1000);
   expect(logger.lines.join()).toContain('m2 runs isogossip before 0.9.0; upgrade it');
 });
