@@ -80,8 +80,7 @@ async function member(args: MemberArgs): Promise<void> {
   const joined = args.join.length > 0 ? cluster.join(args.join).catch(joinFailed) : undefined;
   front.attach(cluster, stop, gateway?.url, joined);
   await stopping;
-  await cluster.leave();
-  await front.stopped();
+  await cluster.leave().finally(() => front.stopped());
 }
 
 function packageVersion(): string {

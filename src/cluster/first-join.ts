@@ -20,9 +20,10 @@ type Broadcast = Extract<Input, { type: 'broadcast' }>;
 
 interface Owner {
   readonly options: ResolvedClusterOptions;
-  readonly core: Machine & { readonly seeds?: { readonly isFirstJoin: boolean } };
+  readonly core: Machine & { readonly seeds?: { readonly isFirstJoin: boolean; readonly hasMet: boolean } };
   readonly logger: Logger;
   readonly status: { readonly connection: string };
+  readonly seedCheck: { readonly refusal: string | undefined } | undefined;
   readonly closing: AbortSignal;
   broadcast(input: Broadcast): Promise<void>;
   encode(data: unknown): Uint8Array;
@@ -45,6 +46,8 @@ export class FirstJoin {
   readonly #warned = new Set<string>();
   readonly #cutOff: CutOffWarning;
   #bytes = 0;
+  /** The calls that reached nobody, and that `leave()` has not reported. */
+  #lostCalls = 0;
   #isOver = false;
   #cancelTimer: (() => void) | undefined;
 
@@ -154,15 +157,33 @@ export class FirstJoin {
    */
   warnIfAlone(call: string, hasWaited = false): void {
     const { core, logger, status } = this.owner;
-    if (!hasWaited && status.connection !== 'connecting') {
+    if (!hasWaited && status.connection !== 'connecting' && !this.#refusal) {
       this.#cutOff.sent();
       return;
     }
     for (const row of core.members.all()) if (row !== core.self && isActive(row)) return;
     core.count('callsReachedNobody');
+    this.#lostCalls++;
     if (this.#warned.has(call)) return;
     this.#warned.add(call);
     logger.warn(`${call} reached nobody, because this member has not found another member yet`);
+  }
+
+  /** Why a seed refuses this member, if it has never met another. */
+  get #refusal(): string | undefined {
+    return this.owner.core.seeds?.hasMet ? undefined : this.owner.seedCheck?.refusal;
+  }
+
+  /** Settles after a leave. It rejects, for one caller, if calls have reached nobody because a seed refuses this member. */
+  afterLeave(left: Promise<void>): Promise<void> {
+    if (this.owner.core.seeds?.hasMet) return left;
+    return left.then(() => {
+      const calls = this.#lostCalls;
+      this.#lostCalls = 0;
+      if (calls === 0 || !this.#refusal) return;
+      const lost = `this member has left, and its broadcasts, publishes and store writes (${calls}) reached nobody`;
+      throw new GossipError('ERR_JOIN_REJECTED', `${lost}, because ${this.#refusal}`);
+    });
   }
 
   perform({ type }: { readonly type: string }): void {

@@ -22,8 +22,6 @@ export interface Operable {
   describe(): Record<string, unknown>;
   /** Ongoing problems, each with its cause and its fix. They appear in `health().reasons`. */
   problems?(): readonly string[];
-  /** What could be configured better. `doctor` prints it as a note, and `health()` leaves it out. */
-  advice?(): readonly string[];
   readonly actions?: Readonly<Record<string, (options: Record<string, unknown>) => Promise<unknown>>>;
 }
 
@@ -105,9 +103,8 @@ export class Registry implements Extension {
     return [...this.instances].flatMap(({ operable }) => {
       if (!operable) return [];
       const { name } = operable;
-      const withKind = (kind: HealthReason['kind'], texts: readonly string[] = []) =>
-        texts.map((text) => ({ kind, name, text: `${operable.kind} "${name}": ${text}` }));
-      return [...withKind('module', operable.problems?.()), ...withKind('advice', operable.advice?.())];
+      const texts = operable.problems?.() ?? [];
+      return texts.map((text): HealthReason => ({ kind: 'module', name, text: `${operable.kind} "${name}": ${text}` }));
     });
   }
 

@@ -8,10 +8,12 @@ export const STARTING_MS = 5000;
 interface StartCondition {
   /** The kind of the module that waits. */
   readonly kind: string;
-  /** How long after the join the wait ends in any case. */
+  /** How long after the join the wait ends, unless it is essential. */
   readonly timeoutMs: number;
   /** Why the member is not ready, or `undefined`. */
   reason(): string | undefined;
+  /** Whether data would be lost if the member became ready now. */
+  isEssential(): boolean;
   timedOut(reason: string): void;
 }
 
@@ -37,11 +39,12 @@ export function isLoadingStores(shell: Shell): boolean {
 }
 
 /**
- * Keeps a starting member unready while a condition gives a reason. After the start, a wait can go on but not begin.
+ * Keeps a starting member unready while a condition gives a reason. After the start, a wait can go on but not begin,
+ * except an essential one at a member that is not ready anyway.
  * @returns a function that ends the wait.
  */
 export function waitAtStart(shell: Shell, condition: StartCondition): () => void {
-  if (!isStarting(shell)) return () => {};
+  if (!isStarting(shell) && (!condition.isEssential() || shell.health().ready)) return () => {};
   let cancel = () => {};
   const end = () => {
     cancel();
@@ -56,7 +59,7 @@ export function waitAtStart(shell: Shell, condition: StartCondition): () => void
   const remove = shell.extend({ notReady });
   conditionsOf(shell).add(condition);
   const schedule = (untilMs: number) => {
-    const delayMs = Math.ceil(Math.min(STARTING_MS, untilMs - sinceJoinMs(shell)));
+    const delayMs = Math.ceil(Math.max(0, Math.min(STARTING_MS, untilMs - sinceJoinMs(shell))));
     cancel = shell.options.clock.schedule(delayMs, check);
   };
   const check = () => {
@@ -64,6 +67,7 @@ export function waitAtStart(shell: Shell, condition: StartCondition): () => void
     const [reason] = notReady();
     if (reason === undefined) return;
     if (sinceJoinMs(shell) < condition.timeoutMs) return schedule(condition.timeoutMs);
+    if (condition.isEssential()) return schedule(Number.POSITIVE_INFINITY);
     end();
     condition.timedOut(reason);
   };

@@ -8,6 +8,9 @@ import { promisify } from 'node:util';
 /** Delays between attempts to rename. Windows refuses while a virus scanner reads the file. */
 const RENAME_DELAYS_MS = [10, 40, 150];
 
+/** The mode of a new file: only its owner may read and write it. */
+export const PRIVATE = 0o600;
+
 /** Opens a file that can be flushed. Yarn PnP replaces Node's handles with its own, which implement neither flush. */
 export async function open(path: string, flags: string, mode?: number): Promise<FileHandle> {
   const file = await openHandle(path, flags, mode);
@@ -35,7 +38,7 @@ export function copyOwner(path: string, descriptor: number): void {
 }
 
 /** Creates `<target>.new`, with the owner of the file that it will replace. */
-export async function openReplacement(target: string, mode?: number): Promise<FileHandle> {
+export async function openReplacement(target: string, mode = PRIVATE): Promise<FileHandle> {
   await rm(`${target}.new`, { force: true });
   const file = await open(`${target}.new`, 'wx', mode);
   copyOwner(target, file.fd);

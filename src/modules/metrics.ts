@@ -41,7 +41,7 @@ export const MODULE_METRICS = {
     messagesMalformed: count('message', 'Malformed store messages'),
     strangers: count('message', 'Messages from members that are not replicas of the store'),
     membersFailed: count('error', 'Errors thrown by the members function of a store'),
-    changesDropped: count('change', 'Changes lost because changes() was read too slowly'),
+    changesDropped: count('change', 'Changes that a slow loop over changes() has skipped'),
     handlersFailed,
     effectsFailed,
   },

@@ -350,14 +350,14 @@ describe('a new replica with stores', () => {
   }
 
   test('jobs see the whole store, although it opens after them', async () => {
-    const full = await createStore((await besideOld()).old);
+    const full = await createStore((await besideOld()).old, { durable: false });
     for (let n = 0; n < 100; n++) full.set(`${n}`, n);
     const cluster = await world.start({ latencyMs: 100 });
     const jobs = jobsOf(cluster);
     const seen = new Set<string>();
     jobs.whileLeader('new', () => seen.add(`leader ${store.keys().length}`));
     void jobs.cron('new', '* * * * * *', () => seen.add(`cron ${store.keys().length}`));
-    const store = await createStore(cluster);
+    const store = await createStore(cluster, { durable: false });
     await pass(10_000);
     expect(seen).toEqual(new Set(['leader 100', 'cron 100']));
   });

@@ -70,12 +70,12 @@ test.each([20, 21, 22, 23])('after an outage of %i s, a new member waits for old
 
 test('a leaving member hands its store to one that missed its entry', async () => {
   const old = await world.start();
-  const notes = createStore(old);
+  const notes = createStore(old, { durable: false });
   await pass(6000);
   (await notes).set('note', 1);
   world.backend.entries.clear();
   const fresh = await world.start();
-  const copy = createStore(fresh);
+  const copy = createStore(fresh, { durable: false });
   await pass(500);
   expect([fresh.health().ready, alive(fresh)]).toEqual([true, 1]);
   void old.leave();

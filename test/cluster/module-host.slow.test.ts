@@ -144,7 +144,7 @@ describe('leave()', () => {
       },
     };
     const store = await createStore(a, { storage });
-    for (let n = 0; n < 20; n++) await store.set(`order-${n}`, n);
+    for (let n = 0; n < 20; n++) store.set(`order-${n}`, n);
     if (closesFirst) void store.close();
     expect(
       await h.within(

@@ -78,7 +78,7 @@ const KINDS = {
   schema: (member, work) => onMessage(member, work, checked),
   channel: onChannel,
   async watcher(member, work) {
-    const store = await createStore(member, { name: 'watched' });
+    const store = await createStore(member, { name: 'watched', durable: false });
     store.watch('key', () => work(member.closed));
     await store.set('key', 1);
   },
@@ -199,7 +199,7 @@ describe('deadlines', () => {
   test.each(['lock', 'quorum'])('the listener of a lost %s saves to any store', async (kind) => {
     const { member, leave } = await start();
     const machine = { apply: () => null, snapshot: () => null, restore: ignore };
-    const older = await done(createStore(member, { name: 'older' }));
+    const older = await done(createStore(member, { name: 'older', durable: false }));
     const lock = await done((await createLocks(member)).acquire('x'));
     const quorum = await done(createQuorum(member, { name: 'q', voters: [member.id], machine }));
     await done(quorum.propose(1));

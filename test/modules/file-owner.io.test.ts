@@ -44,6 +44,22 @@ test.each(Object.entries(WRITERS))('a rewritten %s file keeps its owner and grou
   expect((await stat(path)).ino).not.toBe(ino);
 });
 
+test.each(Object.entries(WRITERS))('only its owner can read a new %s file', async (_name, write) => {
+  await write(path);
+  expect((await stat(path)).mode & 0o777).toBe(0o600);
+});
+
+test("a store's lock is as private as its file", async () => {
+  const modeOfLock = async () => {
+    const storage = storeFile({ path });
+    await storage.open(empty);
+    return (await stat(`${path}.lock`).finally(() => storage.close())).mode & 0o777;
+  };
+  expect(await modeOfLock()).toBe(0o600);
+  await chmod(path, 0o640);
+  expect(await modeOfLock()).toBe(0o640);
+});
+
 test("a store's file keeps permissions that the umask removes", async () => {
   await createAsService(WRITERS.store);
   await chmod(path, 0o666);

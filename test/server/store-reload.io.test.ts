@@ -173,10 +173,10 @@ test.each<StoreOptions>([
   const server = options.durable ? { backend: `file:${folder}` } : {};
   const error = `another value of option ${Object.keys(options)}; restart`;
   const store = await open(options, server);
-  await expect(open({}, server)).rejects.toThrow(error);
+  await expect(open({ durable: false }, server)).rejects.toThrow(error);
   expect(await open(options, server)).toBe(store);
   await store.close();
-  await open({}, server);
+  await open({ durable: false }, server);
   await expect(open(options, server)).rejects.toThrow(error);
 });
 

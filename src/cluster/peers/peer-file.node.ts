@@ -49,15 +49,18 @@ export function peerFile(path: string): PeerMemory {
       try {
         await mkdir(dirname(path), { recursive: true });
         await rm(beside, { force: true });
+        const old = await stat(path).catch(() => undefined);
         // With `wx`, no link can lead to another file.
-        const file = await open(beside, 'wx');
+        const file = await open(beside, 'wx', (old?.mode ?? 0o600) & 0o666);
         try {
           // A damaged file is recognized as ours by its first key.
           await file.writeFile(`{"${KEY}":${VERSION},"addresses":${JSON.stringify(addresses, undefined, 1)}}\n`);
           // The file keeps its owner, if this process may set it.
-          await stat(path)
-            .then(({ uid, gid }) => file.chown(uid, gid))
-            .catch(() => {});
+          try {
+            if (old) await file.chown(old.uid, old.gid);
+          } catch {
+            // It may not, or the runtime has no `chown`.
+          }
         } finally {
           await file.close();
         }

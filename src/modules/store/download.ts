@@ -1,7 +1,8 @@
 /**
  * The first download of a store at a full member. It is complete after a sync with a replica that has finished its own.
  * Replicas that start together have none to wait for, so a sync with each of the others is also enough. One that
- * does not respond is not awaited if another has synced with it.
+ * does not respond is not awaited if another has synced with it. While a seed has another key, only a replica that has
+ * finished will do, because all the new ones may have the wrong key.
  */
 import type { ModuleHost } from '../../cluster/module-host.js';
 import { REPLICAS_MAX } from './version-vectors.js';
@@ -41,11 +42,16 @@ export class Download {
   #source: { readonly id: string; lostUntilMs?: number } | undefined;
   #hasSought = false;
   readonly #seekUntilMs: number;
-  readonly #silentUntilMs: number;
+  /** The wait for silent seeds begins when there is one to try. Their lookup may take long. */
+  #silentUntilMs: number;
+  #hasTriedSeeds = false;
   #cancelTimer = () => {};
 
   constructor(
-    private readonly host: Pick<ModuleHost, 'clock' | 'cluster' | 'isStarting' | 'log' | 'seeds' | 'onDetach'>,
+    private readonly host: Pick<
+      ModuleHost,
+      'clock' | 'cluster' | 'isStarting' | 'log' | 'seeds' | 'seedCheck' | 'onDetach'
+    >,
     private readonly store: DownloadingStore,
   ) {
     this.#seekUntilMs = host.clock.now() + SEEKING_MS;
@@ -112,7 +118,10 @@ export class Download {
   responded(member: string, state: 'complete' | 'loading' | 'without' | 'ignores', syncedWith?: unknown): void {
     if (this.isComplete) return;
     this.#silent.delete(member);
-    if (state === 'complete' && !this.host.cluster.member(member)?.via) this.#source = { id: member };
+    if (state === 'complete' && !this.host.cluster.member(member)?.via) {
+      this.#source = { id: member };
+      this.host.seedCheck?.admitted();
+    }
     if (state === 'loading')
       this.#loading.set(member, Array.isArray(syncedWith) ? syncedWith.slice(0, REPLICAS_MAX) : []);
     else this.#loading.delete(member);
@@ -147,11 +156,13 @@ export class Download {
   check(): void {
     if (this.isComplete) return;
     this.#cancelTimer();
+    this.#hasTriedSeeds ||= this.host.cluster.status !== 'connecting' || !!this.host.seeds?.silent.length;
+    if (!this.#hasTriedSeeds) this.#silentUntilMs = this.host.clock.now() + LOST_MS;
     const isDone = this.#syncReason === undefined;
     const isSeeking = !isDone && this.#pending.length === 0;
     this.#cancelTimer = this.host.clock.schedule(isSeeking ? CHECK_MS : RETRY_MS, () => this.check());
     if (isDone) this.store.downloaded(this.#hasSynced);
-    if (isDone && !this.host.isStarting && !this.#seedReason) this.#complete();
+    if (isDone && !this.host.isStarting && !this.#seedReason && !this.host.seedCheck?.otherKey) this.#complete();
     else this.store.syncWith(this.#pending.filter((id) => !this.#requested.has(id)));
   }
 

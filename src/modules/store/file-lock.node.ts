@@ -17,7 +17,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { uptime } from 'node:os';
-import { copyOwner } from '../files.node.js';
+import { copyOwner, PRIVATE } from '../files.node.js';
 
 /**
  * The longest time in which a process checks and takes a lock. One that began earlier has ended. Source: guess, far
@@ -56,7 +56,7 @@ function takeLock(path: string): { unlock?: () => void; waitMs?: number } {
   const name = `${path}.lock`;
   const turn = `${name}.turn`;
   try {
-    writeFileSync(turn, '', { flag: 'wx' });
+    writeFileSync(turn, '', { flag: 'wx', mode: PRIVATE });
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
     const { mtimeMs = Date.now() } = statSync(turn, { throwIfNoEntry: false }) ?? {};
@@ -79,7 +79,8 @@ function takeLock(path: string): { unlock?: () => void; waitMs?: number } {
 function writeLock(path: string, name: string): () => void {
   // A process of another user may have left its lock behind, and so may this one.
   rmSync(name, { force: true });
-  const descriptor = openSync(name, 'wx');
+  // Whoever may open the store must be able to read its lock.
+  const descriptor = openSync(name, 'wx', (statSync(path, { throwIfNoEntry: false })?.mode ?? PRIVATE) & 0o666);
   copyOwner(path, descriptor);
   const unlock = () => {
     try {

@@ -3,6 +3,7 @@
 import { sleep } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { readOptions } from '../../base/read-options.js';
+import { isLeaf } from '../../cluster/module-host.js';
 import type { WriteOptions } from './handles.js';
 import type { Input, Write } from './machine.js';
 import type { Saving } from './saving.js';
@@ -32,7 +33,7 @@ export class LocalWrites {
       const shown = typeof acks === 'string' ? JSON.stringify(acks) : errorMessage(acks);
       throw new GossipError('ERR_OPTION', `option acks is ${shown}; it must be a non-negative integer or "majority"`);
     }
-    if (acks === 0 && !this.saving.log) {
+    if (acks === 0 && (!this.saving.writeBehind || isLeaf(this.store.cluster))) {
       this.apply({ type: 'write', write, wanted: undefined });
       return this.store.host.turns.yield() ?? Promise.resolve();
     }

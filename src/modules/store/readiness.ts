@@ -1,7 +1,8 @@
-/** Decides when `whenReady()` resolves. */
+/** Decides when `whenReady()` settles, and how long the store keeps a starting member unready. */
 
+import { GossipError } from '../../base/errors.js';
 import { isLeaf } from '../../cluster/module-host.js';
-import { Download, SEEKING_MS } from './download.js';
+import { DOWNLOAD_MS, Download, SEEKING_MS } from './download.js';
 import type { Peers } from './peers.js';
 import type { ShellContext } from './shell-context.js';
 
@@ -10,11 +11,12 @@ import type { ShellContext } from './shell-context.js';
  * true in any order, and then stay true.
  */
 export class Readiness {
-  readonly ready: Promise<void>;
   /** Only a full member has one. */
   readonly download: Download | undefined;
-  /** Resolves `ready`. Closing calls it too, so that no caller waits forever. */
-  resolve = () => {};
+  #isReady = false;
+  /** What the callers of `whenReady()` wait for. A refusal rejects it, and the next caller gets a new one. */
+  #waiting: Promise<void> | undefined;
+  #settle = (_refusal?: GossipError) => {};
   /** No full member has more data. */
   #isDownloaded: boolean;
   /** The replica has synced with another one, or has found that no member keeps the store. */
@@ -26,9 +28,6 @@ export class Readiness {
     private readonly store: ShellContext,
     private readonly peers: Peers,
   ) {
-    this.ready = new Promise((resolve) => {
-      this.resolve = resolve;
-    });
     this.#isDownloaded = isLeaf(store.cluster);
     if (isLeaf(store.cluster)) return;
     this.download = new Download(store.host, {
@@ -39,6 +38,44 @@ export class Readiness {
         this.#checkReady(hasSynced);
       },
     });
+  }
+
+  whenReady(): Promise<void> {
+    if (this.#isReady) return Promise.resolve();
+    this.#waiting ??= new Promise((resolve, reject) => {
+      this.#settle = (refusal) => {
+        this.#waiting = undefined;
+        if (refusal) reject(refusal);
+        else resolve();
+      };
+    });
+    return this.#waiting;
+  }
+
+  /** Closing calls it too, so that no caller waits forever. */
+  resolve(): void {
+    this.#isReady = true;
+    this.#settle();
+  }
+
+  /** Keeps a starting full member unready until the store has its data. */
+  delayMember(): void {
+    const { download } = this;
+    const { host, life, options } = this.store;
+    if (!download) return;
+    const isInMemory = !options.durable && !options.persistence;
+    // The platform stops the old replicas once this one is ready, and the data would end with them.
+    const otherKey = () => (isInMemory && !download.isComplete ? host.seedCheck?.otherKey : undefined);
+    const reason = () => {
+      if (!life.hasOpened) return 'loading its saved data';
+      const seed = otherKey();
+      const fix = 'give this member that key and then rotate the key, or stop the old replicas and lose their data';
+      return seed
+        ? `the seed ${seed} has another key, and may have the only copy of its data; ${fix}`
+        : download.reason;
+    };
+    host.notReadyAtStart(DOWNLOAD_MS, reason, () => otherKey() !== undefined);
+    host.seedCheck?.storeOpened();
   }
 
   /** Limits the wait for a cluster that is still connecting. */
@@ -67,7 +104,14 @@ export class Readiness {
     this.#hasSynced ||= hasSynced;
     const isAlone =
       this.store.replica.alive.length === 0 && (this.#sought || this.store.cluster.status !== 'connecting');
-    if (this.#isDownloaded && (this.#hasSynced || (isAlone && !this.#expectsReplica()))) this.resolve();
+    if (!this.#isDownloaded || !(this.#hasSynced || (isAlone && !this.#expectsReplica()))) return;
+    // A durable store has read the cluster's data from the backend.
+    const refusal = this.store.options.durable ? undefined : this.store.host.seedCheck?.refusal;
+    if (!refusal || this.download?.isComplete) this.resolve();
+    else if (this.#waiting) {
+      const lacks = `the store "${this.store.options.name}" cannot get the cluster's data`;
+      this.#settle(new GossipError('ERR_JOIN_REJECTED', `${lacks}, because ${refusal}`));
+    }
   }
 
   /** Whether a server that has not appeared yet may have data for this leaf. A full member's download covers that. */

@@ -4,7 +4,7 @@ import { DELAY_MS_MAX } from '../../base/clock.js';
 import { sleep } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { isLeaf } from '../../cluster/module-host.js';
-import { hasBackend, logsOf } from '../backend-logs.js';
+import { logsOf } from '../backend-logs.js';
 import { COPIES_MAX, Copies, type Copy } from './copies.js';
 import type { DurableLog } from './durable.js';
 import type { EntryData } from './entry.js';
@@ -112,13 +112,6 @@ export class Saving {
     return nowMs < this.#rereadsUntilMs;
   }
 
-  advice(): string[] {
-    if (this.store.options.durable !== undefined || this.store.options.persistence || !hasBackend(this.store.cluster))
-      return [];
-    const fix = 'pass durable: true to keep it in the backend, or durable: false if that is intended';
-    return [`its data is only in memory, and is lost when all replicas stop; ${fix}`];
-  }
-
   #startSaving(): void {
     const { cluster, host, options } = this.store;
     const { copies } = this;
@@ -154,7 +147,7 @@ export class Saving {
     const cause = this.log?.problem ?? logsOf(this.store.cluster)?.problem;
     const why = this.log
       ? `the backend did not save the write in time; it is applied, and will be saved later${cause ? `; ${cause}` : ''}`
-      : 'other members confirmed the write, but this member did not save it in time';
+      : 'this member did not save the write in time; it is applied, and will be saved later';
     throw new GossipError('ERR_TIMEOUT', why);
   }
 }

@@ -4,7 +4,7 @@ import { isolate } from '../../base/async-context.js';
 import { GossipError } from '../../base/errors.js';
 import type { Caller } from '../../base/hot-reload.js';
 import { checkKind, readOptions } from '../../base/read-options.js';
-import { AsyncQueue } from '../../base/subscribers.js';
+import { ChangeQueue } from './change-queue.js';
 import type { Kind } from './entry.js';
 import type { Change } from './machine.js';
 
@@ -25,9 +25,6 @@ export interface StoreChange {
 
 /** A single key, or all keys with a prefix. An empty prefix matches every key. */
 export type Watched = string | { readonly prefix: string };
-
-/** The longest queue of an iterator. Source: `limits.eventQueueMax` of a cluster. */
-const BEHIND_MAX = 10_000;
 
 /** What ends a watcher, and who learns of it. */
 interface Lifetime {
@@ -137,16 +134,13 @@ export class Watchers {
     }
   }
 
-  /**
-   * Iterates over changes until the signal fires or the store closes. An iterator that is too far behind loses the
-   * oldest changes.
-   */
-  iterate(what: Watched, signal?: AbortSignal, caller?: Caller): AsyncIterableIterator<StoreChange> {
+  /** Iterates over changes until the signal fires or the store closes. @param bytesMax - that of the store. */
+  iterate(what: Watched, bytesMax: number, signal?: AbortSignal, caller?: Caller): AsyncIterableIterator<StoreChange> {
     let stop = () => {};
-    const queue = new AsyncQueue<StoreChange>(
-      BEHIND_MAX,
-      () => {
-        this.dropped++;
+    const queue = new ChangeQueue<StoreChange>(
+      bytesMax,
+      (count) => {
+        this.dropped += count;
       },
       () => {
         stop();

@@ -283,17 +283,16 @@ test('unusual values and restored snapshots survive a full stop', async () => {
   expect(new Map((await site.open()).entries())).toEqual(new Map(source.entries()));
 });
 
-test('a store that could use its backend warns once', async () => {
+test('a store beside a backend needs durable or storage', async () => {
   const site = new Site();
   const { member } = await site.open();
   await (await createStore(member, { name: 'in a test cluster' })).close();
   setRecords(member, {} as never);
   await createStore(member, { name: 'cache', durable: false });
-  await createStore(member, { name: 'notes' });
-  await site.clock.advance(120_000);
-  expect(site.warnings).toEqual([expect.stringMatching(/^warn: .*store "notes": .* durable: true/)]);
-  expect(member.health().reasons).toEqual([]);
-  expect(member.shell.status.reasons([]).map(({ kind }) => kind)).toEqual(['advice']);
+  const storage = { open: async () => [], save: async () => {}, close: async () => {} };
+  await createStore(member, { name: 'saved', storage });
+  await expect(createStore(member, { name: 'notes' })).rejects.toEqual(code('ERR_OPTION', /"notes".* durable: true/));
+  expect(site.warnings).toEqual([]);
 });
 
 const SLOW = { limits: { writesPerS: 20 } };

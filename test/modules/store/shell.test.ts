@@ -177,13 +177,6 @@ describe('a watcher', () => {
     expect([(await waiting).done, a.stats().watchers]).toEqual([true, 0]);
   });
 
-  test('drops and counts the oldest changes when far behind', async () => {
-    const { a } = await stores(1, { limits: { writesPerS: 20_000 } });
-    const changes = a.changes();
-    for (let i = 0; i <= 10_000; i++) a.set('k', i);
-    expect([((await changes.next()).value as StoreChange).value, a.stats().changesDropped]).toEqual([1, 1]);
-  });
-
   test('is removed by its signal, even if already aborted', async () => {
     const { a } = await stores(1);
     const abort = new AbortController();

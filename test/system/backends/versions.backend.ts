@@ -77,7 +77,7 @@ function declare(released: Version): void {
       async function start(version: Version) {
         const server = await version['./server'].startServer(optionsFor(database.url, clusterName));
         onTestFinished(() => server.close());
-        const store = await version['./store'].createStore(server.cluster, version === today ? { durable: true } : {});
+        const store = await version['./store'].createStore(server.cluster, { durable: version === today });
         return { server, store, keys: () => [...store.keys()].sort() };
       }
       async function replace(old: Awaited<ReturnType<typeof start>>, version: Version) {

@@ -69,7 +69,7 @@ export class SharedStates implements Workload {
   }
 
   async server(server: Server): Promise<void> {
-    const opening = createStore(server.cluster, { name: 'notes', serverOnly: true });
+    const opening = createStore(server.cluster, { name: 'notes', serverOnly: true, durable: false });
     this.#stores.set(server, opening);
     const store = await opening;
     for (const user of USERS) {

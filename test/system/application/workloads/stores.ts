@@ -23,7 +23,12 @@ export class Stores implements Workload {
 
   async member(member: Member): Promise<void> {
     this.app.operations.expect(member, 'store');
-    const replica = { store: await createStore(member.cluster), written: 0, confirmed: 0, increments: 0 };
+    const replica = {
+      store: await createStore(member.cluster, { durable: false }),
+      written: 0,
+      confirmed: 0,
+      increments: 0,
+    };
     this.#replicas.set(member, replica);
     member.repeat('store', 2000, async () => {
       await this.increment(member);
