@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { Parser, Timetable } from '../../../src/modules/schedule/timetable.js';
+import { Timetable } from '../../../src/modules/schedule/timetable.js';
 import { code } from '../../support/cluster-harness.js';
 
 function firings(expression: string, from: string, count: number): string[] {
@@ -39,39 +39,48 @@ test.each([
 });
 
 test.each([
-  ['/5 * * * *', false],
-  ['0 /5 * * * *', false],
-  ['* /5 * * *', false],
-  ['0 0 12 * * ?', false],
-  ['0 0 12 ? * MON', false],
-  ['0 * /2 * * *', true],
-  ['0 12 ? * * *', true],
-])('accepts "%s" (warning: %s)', (expression, warns) => {
-  expect(new Timetable(expression, 'UTC', 0).warning !== undefined).toBe(warns);
+  '/5 * * * *',
+  '0 /5 * * * *',
+  '0 0 /2 * * *',
+  '* /5 * * *',
+  '0 0 12 * * ?',
+  '0 0 12 ? * MON',
+  '0 0 12 ? * FRI#3',
+  '0 0 12 ? * */2',
+  '0 0 9 1 * ?',
+  '0 9 * * 1-5',
+  '0 0 9 * * 6',
+])('accepts "%s"', (expression) => {
+  expect(new Timetable(expression, 'UTC', 0).after(0)).toBeGreaterThan(0);
 });
 
 test.each([
-  ['BST', 'Asia/Dhaka'],
-  ['bst', 'Asia/Dhaka'],
-  ['Ast', 'America/Anchorage'],
-  ['PST', 'America/Los_Angeles'],
-])('the abbreviation %s warns that it means %s', (zone, meant) => {
-  const timetable = new Timetable('0 9 1 7 *', zone, 0);
-  expect(timetable.warning).toContain(`"${zone}", which means ${meant} here`);
-  expect(timetable.after(0)).toBe(new Timetable('0 9 1 7 *', meant, 0).after(0));
+  ['0 * /2 * * *', ['0 */2 * * *', '0 * */2 * * *']],
+  ['0 9-17 /2 * * *', ['0 9-17/2 * * *', '0 9-17 */2 * * *']],
+  ['0 12 ? * * *', ['0 12 * * *']],
+  ['0 18 ? * 2-6 *', ['0 18 * * MON-FRI']],
+  ['0 0 9 ? * 6', ['0 0 9 * * 6', '0 0 9 ? * FRI']],
+  ['0 0 9 ? * 6L', ['0 0 9 * * 6L', '0 0 9 ? * FRIL']],
+  ['0 0 9 ? * 6#3', ['0 0 9 * * 6#3', '0 0 9 ? * FRI#3']],
+  ['0 0 9 ? * MON,6 *', ['0 0 9 * * MON,6 *', '0 0 9 ? * MON,FRI *']],
+  ['0 9 ? * 1,7', ['0 9 * * 1,7', '0 9 ? * SUN,SAT']],
+  ['0 0 9 ? * 0', ['0 0 9 * * 0']],
+])('refuses "%s", and names valid spellings', (expression, spellings) => {
+  const text = new RegExp(spellings.map((one) => `"${one.replaceAll(/[*?]/g, '\\$&')}"`).join('.*'));
+  expect(() => new Timetable(expression, 'UTC', 0)).toThrow(code('ERR_OPTION', text));
+  for (const one of spellings) expect(new Timetable(one, 'UTC', 0).after(0)).toBeGreaterThan(0);
+});
+
+test.each([
+  ['BST', /"BST".*Europe\/London/],
+  ['ist', /"ist".*Asia\/Kolkata/],
+  ['PST', /America\/Los_Angeles/],
+  ['ART', /abbreviation.*IANA name/],
+])('refuses the abbreviation %s', (zone, message) => {
+  expect(() => new Timetable('@daily', zone, 0)).toThrow(code('ERR_OPTION', message));
 });
 
 test.each(['UTC', 'utc', 'GMT', 'CET', 'cet', 'EST', 'MST', 'HST', 'PRC', 'GB', 'EST5EDT', 'Europe/London'])(
-  'the IANA name %s causes no warning',
-  (zone) => expect(new Timetable('@daily', zone, 0).warning).toBeUndefined(),
+  'accepts the IANA name %s',
+  (zone) => expect(new Timetable('@daily', zone, 0).after(0)).toBeGreaterThan(0),
 );
-
-test('an abbreviation does not hide the warning about an expression', () => {
-  expect(new Timetable('0 * /2 * * *', 'BST', 0).warning).toMatch(/Asia\/Dhaka.*has a space before/);
-});
-
-test('many schedules warn once of each abbreviation', () => {
-  const parser = new Parser();
-  const warns = (zone: string) => new Timetable('@daily', zone, 0, parser).warning !== undefined;
-  expect(['PST', 'PST', 'pst', 'BST'].filter(warns)).toEqual(['PST', 'BST']);
-});
