@@ -5,8 +5,9 @@
 import type { Cluster } from './cluster/cluster.js';
 
 /**
- * Creates a handler for health probes. It responds with status 200 or 503, and `cluster.health()` as
- * JSON. A path that ends with `/live` is a liveness probe. Any other path is a readiness probe.
+ * Creates a handler for health probes. It responds with status 200 or 503, and `{ status, ready, live }` as
+ * JSON. It leaves out the reasons of `cluster.health()`, which name servers.
+ * A path that ends with `/live` is a liveness probe. Any other path is a readiness probe.
  *
  * @example
  * ```ts
@@ -18,8 +19,9 @@ import type { Cluster } from './cluster/cluster.js';
  */
 export function healthHandler(cluster: Cluster): (request: Request) => Response {
   return ({ url }) => {
-    const health = cluster.health();
-    const well = /\/live\/?$/.test(new URL(url).pathname) ? health.live : health.ready;
-    return Response.json(health, { status: well ? 200 : 503, headers: { 'cache-control': 'no-store' } });
+    const { status, ready, live } = cluster.health();
+    const well = /\/live\/?$/.test(new URL(url).pathname) ? live : ready;
+    const headers = { 'cache-control': 'no-store' };
+    return Response.json({ status, ready, live }, { status: well ? 200 : 503, headers });
   };
 }

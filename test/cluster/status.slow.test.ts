@@ -202,6 +202,14 @@ test('health lists the warnings of the last ten minutes', async () => {
   expect(a.health().reasons).toEqual([]);
 });
 
+test('a probe shows none of the reasons', async () => {
+  const [, member] = await alone();
+  member.join('m9').catch(() => {});
+  expect(member.health().reasons).not.toEqual([]);
+  const response = healthHandler(member)(new Request('http://127.0.0.1/ready'));
+  expect(await response.json()).toEqual({ status: 'connecting', ready: false, live: true });
+});
+
 test('readiness and liveness probes return 200 or 503', async () => {
   const [, member] = await alone();
   const probe = healthHandler(member);
