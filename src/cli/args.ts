@@ -68,6 +68,7 @@ export const OPTIONS = {
     value: 'FILE',
     help: 'file with one key per line, reloaded on change',
   },
+  'allow-unencrypted': { type: 'boolean', help: 'listen beyond loopback without a key; anyone can then join' },
   compressor: { type: 'string', value: 'NAME', help: 'snappy or deflate (default: no compression)' },
   'compress-min': {
     type: 'string',
@@ -112,6 +113,7 @@ export interface MemberArgs {
   clusterName?: string;
   acceptUnnamed?: boolean;
   allowAdminWithoutKey?: boolean;
+  allowUnencrypted?: boolean;
   transport: 'socket' | 'http' | 'ws';
   path: string;
   gateway?: string;
@@ -191,6 +193,7 @@ export function readArgs(argv: readonly string[], environment: Environment = {})
     ...(clusterName !== undefined && { clusterName }),
     ...(values['accept-unnamed'] && { acceptUnnamed: true }),
     ...(values['allow-admin-without-key'] && { allowAdminWithoutKey: true }),
+    ...(values['allow-unencrypted'] && { allowUnencrypted: true }),
     ...(values.gateway !== undefined && { gateway: values.gateway }),
     ...(exposedTypes && { exposedTypes }),
     ...(keys.length > 0 && { cipher: cipher ?? 'aes-gcm' }),
@@ -267,9 +270,11 @@ export function parse<Options extends Readonly<Record<string, Option>>>(
 const NAMES_HERE = new Map(
   Object.entries({
     advertise: '--advertise',
+    allowUnencrypted: '--allow-unencrypted',
     applicationVersion: '--app-version',
     bearerToken: '--bearer',
     bind: '--bind',
+    cipher: '--key-file',
     clusterName: '--cluster-name',
     defaultPort: '--default-port',
     expose: '--expose',
@@ -281,7 +286,7 @@ const NAMES_HERE = new Map(
 
 /** Replaces the library's option names in an error message by those of the command. */
 export function forShell(message: string): string {
-  return message.replace(/(^(?:option )?|\bpass )(\w+)/g, (all, before: string, name: string) => {
+  return message.replace(/(^(?:option )?|\bpass )(\w+)(?:: true\b)?/g, (all, before: string, name: string) => {
     const here = NAMES_HERE.get(name);
     return here ? `${before.replace('option ', '')}${here}` : all;
   });

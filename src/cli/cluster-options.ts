@@ -42,6 +42,7 @@ export async function clusterOptions(args: MemberArgs, logger: Logger): Promise<
     logger,
     keepsStores: false,
     ...(args.allowAdminWithoutKey && { allowAdminWithoutKey: true }),
+    ...(args.allowUnencrypted && { allowUnencrypted: true }),
     ...(args.cipher && { cipher: (await CIPHERS[args.cipher]())(args.keys) }),
     ...(args.compressor && { compressor: COMPRESSORS[args.compressor]() }),
     ...(compressBytesMin !== undefined && { compressBytesMin }),

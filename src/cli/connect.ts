@@ -31,6 +31,7 @@ export const CONNECTION_OPTIONS = {
 export const MEMBER_ONLY_OPTIONS = {
   transport: OPTIONS.transport,
   'tcp-only': OPTIONS['tcp-only'],
+  'allow-unencrypted': OPTIONS['allow-unencrypted'],
   codec: OPTIONS.codec,
   compressor: OPTIONS.compressor,
 };

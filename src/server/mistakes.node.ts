@@ -1,5 +1,5 @@
 /** Finds settings that are valid, but probably leave a member alone or unencrypted by accident. */
-import process from 'node:process';
+import nodeCluster from 'node:cluster';
 import { readAddresses } from '../base/read-options.js';
 import { isLoopback, parseAddress, parseBind } from '../transport/address.js';
 import { type Environment, readVariable, VARIABLES } from './environment.node.js';
@@ -29,19 +29,11 @@ export function findMistakes(
   return warnings;
 }
 
-/** The warning for a server that expects other replicas, and has no way to find them. */
-export function findReplicaMistake(replicas: number | undefined, seeds: readonly string[]): string | undefined {
-  if (seeds.length > 0 || (replicas ?? 1) === 1) return undefined;
-  return `${replicas} replicas are expected, but this one has no seeds and stays alone; set ${VARIABLES.join} or option join, or use a backend`;
-}
-
 /** The warning for a worker process that neither has seeds, nor a fixed port at which the others could join it. */
-export async function findWorkerMistake(seeds: readonly string[], bind: string): Promise<string | undefined> {
-  // Only a process with an IPC channel can be a worker, so others need not load the module.
-  if (seeds.length > 0 || parseBind(bind).port !== 0 || !process.send) return undefined;
-  if (!(await import('node:cluster')).default.isWorker) return undefined;
+export function findWorkerMistake(seeds: readonly string[], bind: string): string | undefined {
+  if (seeds.length > 0 || parseBind(bind).port !== 0 || !nodeCluster.isWorker) return undefined;
   return (
-    'this is a worker of node:cluster or PM2 without seeds, so each worker is a cluster of its own, runs every job, ' +
+    'this is a worker of node:cluster or PM2 without seeds, so each worker is a cluster of its own, ' +
     `and reaches only its own browsers; set ${VARIABLES.backend} to file:DIRECTORY, so that the workers form one cluster`
   );
 }
@@ -89,10 +81,7 @@ function backendMistakes(option: unknown, variables: Environment): string[] {
   const source = option === undefined ? VARIABLES.backend : 'option backend';
   const url = readVariable({ [VARIABLES.backend]: given }, 'backend');
   if (url === undefined) {
-    return [
-      `${source} is empty, so this member has no backend, and without seeds every replica leads and runs every job; ` +
-        'set it to a URL before the start, or remove it',
-    ];
+    return [`${source} is empty, so this member has no backend; set it to a URL before the start, or remove it`];
   }
   if (!/^file:.*(["'`“”‘’]|\s#)/is.test(url)) return [];
   return [

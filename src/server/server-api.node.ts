@@ -34,8 +34,9 @@ export interface StartServerOptions<Entry extends Exposed = Exposed, Check = Aut
   /** The option `limits` of `createGateway`. Here `limits` is the cluster's. */
   connectionLimits?: GatewayOptions['limits'] | undefined;
   /**
-   * How many replicas must run before `cron` and `whileLeader` first start. With `join` they require it.
-   * A backend ignores it and `autoRecover`. Default: `ISOGOSSIP_REPLICAS`.
+   * The number of servers that run jobs. `cron` and `whileLeader` first start when that many run. They require it with
+   * seeds, with a fixed port, in a worker of `node:cluster`, and under `NODE_ENV=production`. More than 1 needs seeds or a
+   * fixed port. A backend ignores it and `autoRecover`. Default: `ISOGOSSIP_REPLICAS`.
    */
   replicas?: number | undefined;
   /** The option of automatic voters with this name, for `cron` and `whileLeader`. Default: `false`. */
@@ -104,8 +105,8 @@ export interface Server extends AsyncDisposable {
    * Runs a function on a cron schedule, on one replica at each firing. Call it on every replica. The
    * arguments are those of `once` in `isogossip/schedule`.
    * @returns the schedule. Awaiting it is optional: a failure is also logged.
-   * @throws GossipError synchronously: `ERR_OPTION` for an invalid argument, or if `join` is set
-   *   without `replicas` or a backend; `ERR_CLOSED`.
+   * @throws GossipError synchronously: `ERR_OPTION` for an invalid argument, or if other replicas may exist and
+   *   neither `replicas` nor a backend is set; `ERR_CLOSED`.
    */
   cron(
     name: string,

@@ -396,6 +396,15 @@ describe('ends with 2 and one line', () => {
     expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
   });
 
+  test('an address beyond loopback needs a key or its flag', async () => {
+    const refused = await run('member --bind 192.0.2.77:0'.split(' ')).exited;
+    expect(refused.stderr).toMatch(/^isogossip: refusing .*pass --key-file .*pass --allow-unencrypted\n$/);
+    expect(refused.code).toBe(2);
+    // This host does not have that address.
+    const allowed = await run('member --bind 192.0.2.77:0 --allow-unencrypted'.split(' ')).exited;
+    expect(allowed.stderr).toMatch(/^isogossip: cannot bind 192\.0\.2\.77/);
+  });
+
   const ways: [string, string][] = [
     ['socket', '--transport socket --bind'],
     ['that of the gateway', '--allow-anonymous --expose-all --gateway'],

@@ -23,7 +23,7 @@ afterEach(async () => {
 const FIRST_TRY = { joinTimeoutMs: 600_000 };
 
 async function start(transport: Transport, timing = {}): Promise<Cluster> {
-  const member = await createCluster({ transport, preset: 'local', timing });
+  const member = await createCluster({ transport, preset: 'local', timing, allowUnencrypted: true });
   open.push(member);
   return member;
 }

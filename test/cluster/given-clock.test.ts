@@ -21,6 +21,7 @@ class StalledClient extends ScriptedClient {
 function dialsInVain(h: Harness) {
   return h.member({
     transport: webSocketTransport({ advertise: 'ws://own/', WebSocket: PairSocket, timeoutMs: 4000 }),
+    allowUnencrypted: true,
   });
 }
 

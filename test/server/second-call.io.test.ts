@@ -1,9 +1,10 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
 import { type StartClusterOptions, startCluster, startServer } from '../../src/server/server.node.js';
+import { code } from '../support/cluster-harness.js';
 // These are loaded on demand, which would count toward a test's timeout.
 import '../../src/index.node.js';
 import '../../src/server/start-server.node.js';
@@ -21,19 +22,44 @@ async function startTwice(first: StartClusterOptions, second: StartClusterOption
   return warnings.filter((line) => line.includes('ignored'));
 }
 
-test.each<[string, StartClusterOptions, StartClusterOptions]>([
+const CHANGES: [string, StartClusterOptions, StartClusterOptions][] = [
   ['metadata', { metadata: { name: 'Ben' } }, { metadata: { name: 'Cyd' } }],
   ['env', {}, { env: { ISOGOSSIP_KEY: key } }],
   ['tags', {}, { tags: ['api'] }],
   ['key', { key }, { key: 'cd'.repeat(32) }],
   ['cipher', {}, { cipher: aesGcm([new Uint8Array(32).fill(1)]) }],
-  ['acceptVersion', { acceptVersion: () => true }, { acceptVersion: () => false }],
-  ['backend', { key, backend: () => '' }, { key, backend: () => undefined }],
-])('a second call warns that it ignores %s', async (name, first, second) => {
+  ['acceptVersion', {}, { acceptVersion: () => false }],
+];
+
+test.each(CHANGES)('a second call with another %s throws', async (name, first, second) => {
+  const setup = vi.fn();
+  await expect(startTwice(first, { ...second, setup })).rejects.toThrow(
+    code('ERR_OPTION', new RegExp(`options ${name};`)),
+  );
+  expect(setup).not.toHaveBeenCalled();
+  expect((await startCluster()).status).toBe('connected');
+});
+
+test.each(CHANGES)('a hot reload warns that it ignores %s', async (name, first, second) => {
+  vi.stubEnv('NODE_ENV', 'development');
+  onTestFinished(() => void vi.unstubAllEnvs());
   expect(await startTwice(first, second)).toEqual([expect.stringContaining(`ignored the options ${name};`)]);
 });
 
-test('a hot reload with equal options causes no warning', async () => {
+test('a second call may have other functions', async () => {
+  const first = { key, backend: () => '', acceptVersion: () => true };
+  expect(await startTwice(first, { key, backend: () => undefined, acceptVersion: () => false })).toEqual([]);
+});
+
+test('a refused second startServer keeps the gateway', async () => {
+  const server = await startServer({ env: {}, tags: ['a'] });
+  onTestFinished(() => server.close());
+  const { gateway } = server;
+  await expect(startServer({ env: {}, tags: ['b'] })).rejects.toThrow(/options tags;/);
+  expect((await startServer()).gateway).toBe(gateway);
+});
+
+test('a second call with equal options returns the member', async () => {
   const created = () => ({
     cipher: aesGcm([new Uint8Array(32).fill(1)]),
     signal: new AbortController().signal,

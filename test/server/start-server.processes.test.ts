@@ -216,11 +216,6 @@ describe('mistakes', () => {
     await expect(start(options as StartServerOptions)).rejects.toThrow(fix);
   });
 
-  test('warns of several replicas without seeds', async () => {
-    expect(await warningsOf({ bind, replicas: 1 })).toEqual([]);
-    expect(await warningsOf({ bind, replicas: 2 })).toEqual([expect.stringContaining('ISOGOSSIP_JOIN')]);
-  });
-
   test('reports that a seed at an HTTP port needs ws://', async () => {
     const lines = await warningsOf({ bind, join: await serve({ attach() {} }) });
     await vi.waitFor(() => expect(lines.join()).toMatch(/speaks HTTP.*write ws:\/\//), WAIT);
@@ -241,18 +236,26 @@ describe('mistakes', () => {
     await vi.waitFor(() => expect([never, elsewhere]).toEqual(expected), WAIT);
   }, 20_000);
 
-  test('warns in a worker of node:cluster without seeds', async () => {
+  test('a worker of node:cluster warns, and refuses jobs', async () => {
     const program = `
       const cluster = require('node:cluster');
       import('${new URL('../../dist/server/server.node.js', import.meta.url)}').then(async ({ startServer }) => {
-        await (await startServer()).close();
+        const server = await startServer();
+        try {
+          server.whileLeader('sweeper', () => {});
+          console.log('started');
+        } catch (error) {
+          console.log(error.message);
+        }
+        await server.close();
         if (cluster.isPrimary) cluster.fork();
         else process.exit();
       });`;
     const folder = mkdtempSync(`${tmpdir()}/worker-`);
     cleanups.push(() => rmSync(folder, { recursive: true }));
     writeFileSync(`${folder}/main.cjs`, program);
-    const { stderr } = await promisify(execFile)(process.execPath, [`${folder}/main.cjs`], { env: {} });
+    const { stdout, stderr } = await promisify(execFile)(process.execPath, [`${folder}/main.cjs`], { env: {} });
+    expect(stdout).toMatch(/^started\nwhileLeader .*worker of node:cluster.*ISOGOSSIP_BACKEND/);
     expect(stderr.match(/worker of node:cluster/g)).toHaveLength(1);
   }, 20_000);
 });
@@ -290,7 +293,7 @@ describe('jobs', () => {
   });
 
   test('the reason for too few replicas names the option', async () => {
-    const server = await start({ bind, replicas: 2 });
+    const server = await start({ bind: `127.0.0.1:${await freePort()}`, replicas: 2 });
     server.whileLeader('sweeper', () => {});
     await vi.waitFor(() => expect(server.cluster.health().reasons.join()).toMatch(/replicas in startServer/), WAIT);
   });

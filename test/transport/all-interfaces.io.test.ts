@@ -52,7 +52,7 @@ test.each(['http', 'ws', 'gateway'] as const)('%s: an advertised IPv6 address is
     ws: () => webSocketTransport({ listen: webSocketListener({ bind }), advertise: `ws://${at}/` }),
     gateway: () => createMemoryNetwork().transport(),
   }[kind]();
-  const cluster = await createCluster({ transport });
+  const cluster = await createCluster({ transport, allowUnencrypted: true });
   after(() => cluster.close());
   if (kind === 'gateway')
     await createGateway(cluster, { ...TRUSTING, listen: webSocketListener({ bind }), url: `ws://${at}/` });

@@ -61,7 +61,8 @@ export function webSocketListener(options: WebSocketListenerOptions): WebSocketL
   const path = readPath(typed);
   if (server) return (context) => listenOnServer(server, path, context);
   const open = openHttpServer(own);
-  return (context) => listenOnPort(open, path, context);
+  const listen: WebSocketListenFunction = (context) => listenOnPort(open, path, context);
+  return Object.assign(listen, { ownPort: open.ownPort });
 }
 
 async function listenOnPort(

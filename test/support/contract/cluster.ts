@@ -54,6 +54,7 @@ export function clusterContract({ test, assert }: TestApi, kind: ClusterKind): v
           const member = await createCluster({
             transport: kind.create(),
             preset: 'local',
+            allowUnencrypted: true,
             ...kind.options,
             ...options,
           });

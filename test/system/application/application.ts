@@ -271,7 +271,13 @@ export class Application {
     const resolver = { lookupIp: async () => this.dns().map(({ ip }) => ip), lookupSrv: async () => [] };
     const transport = socketTransport({ bind: `${host.ip}:${PORT}`, resolver });
     if (this.options.hasShortPath === false) transport.hasShortPath = undefined;
-    return createCluster({ transport, join: `app.test:${PORT}`, ...this.options.cluster, ...options });
+    return createCluster({
+      transport,
+      allowUnencrypted: true,
+      join: `app.test:${PORT}`,
+      ...this.options.cluster,
+      ...options,
+    });
   }
 
   /** Starts a server. Its workloads begin at once, without waiting for the join. */

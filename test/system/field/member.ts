@@ -63,7 +63,7 @@ const cluster = await createCluster({
   metadata: { name },
   logger: { debug: () => {}, info: log('info'), warn: log('warn'), error: log('error') },
   ...(id && { id }),
-  ...(cipher && { cipher }),
+  ...(cipher ? { cipher } : { allowUnencrypted: true }),
   ...(expect && { tags: ['voter'] }),
   ...(version && { applicationVersion: version }),
   ...(join && { join }),

@@ -50,7 +50,7 @@ export function count(cluster: Cluster): () => { count: number; ordered: boolean
 
 /** Starts a member with this behaviour. `left` settles once it has left on request. */
 export async function startMember(options: ClusterOptions): Promise<{ cluster: Cluster; left: Promise<void> }> {
-  const cluster = await createCluster({ preset: 'local', ...options });
+  const cluster = await createCluster({ preset: 'local', allowUnencrypted: true, ...options });
   const counts = count(cluster);
   cluster.on(chat, ({ data }) => {
     if (!data.startsWith('echo ')) cluster.broadcast(chat, `echo ${data}`);

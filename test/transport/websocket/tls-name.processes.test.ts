@@ -18,7 +18,8 @@ const PROGRAM = `
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address();
   const advertise = 'wss://127.0.0.1:' + port + '/';
-  await createCluster({ transport: webSocketTransport({ advertise, listen: webSocketListener({ server }) }) });
+  const transport = webSocketTransport({ advertise, listen: webSocketListener({ server }) });
+  await createCluster({ transport, allowUnencrypted: true });
   const lookupIp = async (name) => (name === 'gossip.test' ? ['127.0.0.2', '127.0.0.1'] : []);
   const listen = webSocketListener({ bind: '127.0.0.1:0' });
   const member = await createCluster({ transport: webSocketTransport({ listen, resolver: { lookupIp } }) });

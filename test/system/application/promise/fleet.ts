@@ -301,7 +301,7 @@ export class Fleet {
     const sockets = () => socketTransport({ bind: `${host.ip}:${PORT}`, resolver, ...named });
     const create = (all: ClusterOptions) => {
       if (replica) recordLookups(all.transport, replica);
-      return createCluster(all);
+      return createCluster({ ...all, allowUnencrypted: true });
     };
     const cluster = await (this.hasDatabase
       ? createBackendMember(
