@@ -1,6 +1,11 @@
 /**
- * During `leave()`, each lock and leadership waits here between its end at this member and its release to the others.
- * Stores hand their writes over meanwhile, so the next holder sees them. Signals do not wait for this.
+ * Orders a member's store writes with its locks and leaderships, so that each holder sees what the last one wrote.
+ *
+ * | when | what happens |
+ * |---|---|
+ * | Before it passes on | {@link WriteBarrier.wait}: the stores save or send their writes. Signals do not wait for this |
+ * | Before the next holder starts | {@link WriteBarrier.catchUp}: its durable stores read their logs |
+ * | When it is taken from its holder | {@link WriteBarrier.fence}: durable writes that are saved too late reject |
  */
 import type { Clock } from '../base/clock.js';
 import { sleep } from '../base/deadline.js';
@@ -8,26 +13,51 @@ import { unlessFrozen } from '../base/frozen-timers.js';
 import { afterTurn } from '../base/turns.js';
 import { BRIEF_MS } from './shutdown.js';
 
-/** Resolves when the other replicas have what was written so far, or soon after `signal` aborts. Never rejects. */
-export type SendWrites = (signal: AbortSignal) => Promise<unknown>;
+/** An open store. The promises also resolve soon after `signal` aborts, and never reject. */
+export interface BarrierStore {
+  /**
+   * Resolves when the next holder can read what was written so far.
+   * @param isLeaving - the next holder may be a job, which reads no log.
+   * @returns `undefined` if it already can.
+   */
+  send(signal: AbortSignal, isLeaving: boolean): Promise<unknown> | undefined;
+  /** Only for a durable store. Resolves when it has what the backend had at the call. */
+  readonly catchUp: ((signal: AbortSignal) => Promise<unknown>) | undefined;
+}
+
+/**
+ * The part of a lease for which a lost holder's writes still count. Source: guess, a quarter of the time between the
+ * end of a lock at its holder and at the voters.
+ */
+const GRACE = 1 / 20;
 
 export class WriteBarrier {
-  /** One for each open store. */
-  readonly senders = new Set<SendWrites>();
+  readonly stores = new Set<BarrierStore>();
   /** The limit of each wait. A short timeout of `leave()` lowers it. */
   limitMs = BRIEF_MS;
   readonly #waits = new Set<Promise<void>>();
   readonly #late = new AbortController();
+  /** The number of the latest fence, and of the latest one that has taken effect. */
+  #fences = 0;
+  #fenced = 0;
 
   constructor(
     private readonly clock: Clock,
     private readonly member: { readonly isLeaveCalled: boolean; readonly closed: AbortSignal },
   ) {}
 
-  /** Whether {@link wait} would wait. */
+  /** Whether {@link wait} may wait. */
   get isActive(): boolean {
-    const { isLeaveCalled, closed } = this.member;
-    return isLeaveCalled && this.senders.size > 0 && !closed.aborted && !this.#late.signal.aborted;
+    return this.stores.size > 0 && !this.member.closed.aborted && !this.#late.signal.aborted;
+  }
+
+  get isLeaving(): boolean {
+    return this.member.isLeaveCalled;
+  }
+
+  get hasDurableStores(): boolean {
+    for (const { catchUp } of this.stores) if (catchUp) return true;
+    return false;
   }
 
   /** The end of the waits that have begun, or `undefined` if there are none. */
@@ -43,7 +73,8 @@ export class WriteBarrier {
     if (!this.isActive) return undefined;
     const { clock, limitMs } = this;
     const over = new AbortController();
-    const work = this.#send(over.signal, callbacks);
+    const work = callbacks || this.isLeaving ? this.#sendTwice(over.signal, callbacks) : this.#send(over.signal);
+    if (!work) return undefined;
     const ended = sleep(clock, limitMs, { work, signals: [this.member.closed, this.#late.signal] });
     const wait = unlessFrozen(clock, ended, limitMs).then(() => {
       over.abort();
@@ -55,11 +86,49 @@ export class WriteBarrier {
 
   /** Ends all waits after a time. A release that is never sent would block the lock until its session expires. */
   endIn(ms: number): void {
-    if (this.isActive) void sleep(this.clock, ms, { signals: [this.member.closed] }).then(() => this.#late.abort());
+    if (!this.isActive) return;
+    void sleep(this.clock, ms, { signals: [this.member.closed] }).then(() => {
+      this.#fenced = this.#fences;
+      this.#late.abort();
+    });
   }
 
-  async #send(signal: AbortSignal, callbacks?: () => Promise<unknown>): Promise<void> {
-    const send = () => Promise.all(Array.from(this.senders, (sender) => sender(signal)));
+  /** @returns whether all durable stores have read their logs within `ms`, and before `signal` aborted. */
+  async catchUp(ms: number, signal: AbortSignal): Promise<boolean> {
+    const over = new AbortController();
+    const work = Promise.all(Array.from(this.stores, ({ catchUp }) => catchUp?.(over.signal)));
+    const results = await sleep(this.clock, ms, { work, signals: [signal, this.member.closed] });
+    over.abort();
+    return results !== undefined && !signal.aborted && !this.member.closed.aborted;
+  }
+
+  /**
+   * A holder's signal has aborted, and another member will soon read the logs. It would miss an earlier write that
+   * is saved later. Nothing shows which writes were the holder's, so this applies to all.
+   * @param expiredMs - the length of a lease that has expired. Without it, the holder passes on after {@link wait}.
+   */
+  fence(expiredMs?: number): void {
+    if (!this.hasDurableStores) return;
+    const ms = expiredMs === undefined ? this.limitMs : expiredMs * GRACE;
+    const number = ++this.#fences;
+    void sleep(this.clock, ms, { signals: [this.member.closed] }).then(() => {
+      this.#fenced = Math.max(this.#fenced, number);
+    });
+  }
+
+  /** Call it when a durable write begins. @returns a function that tells whether it is too late to confirm it. */
+  beginWrite(): () => boolean {
+    const before = this.#fences;
+    return () => this.#fenced > before;
+  }
+
+  #send(signal: AbortSignal): Promise<unknown> | undefined {
+    const sending = [...this.stores].flatMap((store) => store.send(signal, this.isLeaving) ?? []);
+    return sending.length > 0 ? Promise.all(sending) : undefined;
+  }
+
+  async #sendTwice(signal: AbortSignal, callbacks?: () => Promise<unknown>): Promise<void> {
+    const send = () => this.#send(signal);
     // Code that awaits the holder's signal gets a turn of the event loop.
     const returned = new Promise<void>((resolve) => afterTurn(this.clock, resolve)).then(callbacks);
     // A callback may never return, so the first round waits only for the signal's listeners.

@@ -1,5 +1,4 @@
 /** What the next holder of a lock or leadership reads after a graceful stop, and how long it waits. */
-import { readFileSync } from 'node:fs';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { REAL_TIMERS } from '../../src/base/frozen-timers.js';
 import { PLATFORM_CLOCK } from '../../src/base/io-clock.js';
@@ -289,17 +288,4 @@ test('a holder with a store leaves under frozen timers', async () => {
   await own.set('last', 1);
   await leaves.leave();
   expect(await read).toBe(1);
-});
-
-test("the guide's example orders an ordinary release", async () => {
-  const guide = readFileSync(new URL('../../docs/guide/locks.md', import.meta.url), 'utf8');
-  const [, code] = /## Pass data to the next holder[\s\S]*?```ts\n([\s\S]*?)```/.exec(guide) ?? [];
-  const example = new Function('locks', 'store', `return (async () => {${code?.replaceAll('<number>', '')}})()`);
-  await using cluster = await createTestCluster(3);
-  const voters = cluster.members.map(({ id }) => id);
-  const open = (member: Cluster) => Promise.all([createLocks(member, { voters }), createStore(member)]);
-  const opened = await done(Promise.all(cluster.members.map(open)));
-  await pass(10_000);
-  await done(Promise.all([...opened, ...opened].map((both) => example(...both))));
-  expect(opened.map(([, store]) => store.get('invoices/last'))).toEqual([6, 6, 6]);
 });

@@ -73,8 +73,8 @@ export class Lock implements AsyncDisposable {
   }
 
   /**
-   * Releases the lock. The lock is no longer held from the moment of the call. Idempotent; never
-   * rejects.
+   * Releases the lock. The lock is no longer held from the moment of the call. It passes on when this
+   * member's stores have saved or sent their writes, or after 1 s. Idempotent; never rejects.
    * @returns a promise that resolves when the voters confirm the release or the session expires.
    */
   release(): Promise<void> {

@@ -140,6 +140,11 @@ export class Leader {
     return this.isReady && this.replica.eligible && !this.replica.isPaused && this.#leavingUntilMs === undefined;
   }
 
+  /** Whether it has stopped leading in order to hand over. */
+  get handsOver(): boolean {
+    return this.#leavingUntilMs !== undefined || !this.replica.eligible;
+  }
+
   /** The voters and those about to become voters. `undefined` while a change is not committed. */
   get needs(): readonly string[] | undefined {
     const { committed, log } = this.replica;

@@ -143,7 +143,7 @@ export class Claims {
       if (isRefused) return { outcome: 'skipped' };
       const first = await this.#fire(atMs);
       if (first.outcome !== 'taken') return first;
-      const lock = await this.locks.tryAcquire(this.#runLock(atMs));
+      const lock = await this.locks.tryAcquireForJob(this.#runLock(atMs));
       if (!lock) return { outcome: 'overlap' };
       await this.#recordStart(atMs, lock.token);
       return { outcome: 'retry', lock };
@@ -206,7 +206,7 @@ export class Claims {
 
   /** Makes a claim under the guard, and releases the guard unless the claim is granted. */
   async #guarded(atMs: number, claim: () => Promise<Claim>, timeoutMs = 10_000): Promise<Claim> {
-    const guard = await this.locks.tryAcquire(this.#guard(atMs), { timeoutMs });
+    const guard = await this.locks.tryAcquireForJob(this.#guard(atMs), { timeoutMs });
     if (!guard) return { outcome: 'taken' };
     let result: Claim | undefined;
     try {

@@ -28,6 +28,8 @@ const ROUND_MS = 2000;
  * over. Source: guess, two timeouts of the backend and a reconnect.
  */
 const STALE_MS = 10_000;
+/** The pause after a failed read for a lock or leadership. Source: guess, short beside a lease. */
+const RETRY_MS = 250;
 /** The log is compacted when it exceeds twice the table by `slackBytes`. Source: guess, 2,000 small writes. */
 const SIZES = { slackBytes: 1024 * 1024, pageBytes: PAGE_BYTES };
 /** An erasure copies the whole store, so a short `tombstoneMs` needs a limit. Source: guess, two hours for 64 MiB. */
@@ -128,6 +130,18 @@ export class DurableLog {
     const claims = savesAll ? this.#claimsOf(this.#reader.checkpoint()) : { seen: [claim] };
     for (const entries of pages) await this.#append({ entries, ...(entries === pages.at(-1) && claims) });
     this.#ownClaim = claim;
+  }
+
+  /** Reads what was saved before this call. It tries until `signal` aborts or the store closes, and never rejects. */
+  async catchUp(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted && !this.#isClosed) {
+      try {
+        return await this.#read();
+      } catch {
+        // The connection or the next round reports the cause.
+        await sleep(this.host.clock, RETRY_MS, { signals: [signal, this.#closed.signal] });
+      }
+    }
   }
 
   async close(): Promise<void> {

@@ -1,5 +1,5 @@
 /**
- * Confirms that the other replicas have this member's writes, before a lock or leadership passes on during `leave()`.
+ * Confirms that the backend or the other replicas have this member's writes, before a lock or leadership passes on.
  * It uses the comparisons of `handover.ts`, but also runs at leaves, while the store stays open, and many times at once.
  */
 import { sleep } from '../../base/deadline.js';
@@ -7,7 +7,8 @@ import { BRIEF_MS, isLeaf, type ModuleHost } from '../../cluster/module-host.js'
 import { PULL_MS } from './anti-entropy.js';
 import { POLL_MS, QUICK_POLLS } from './handover.js';
 import { number, QUERIES, record } from './messages.js';
-import type { Replica } from './replica.js';
+import type { Saving } from './saving.js';
+import type { ShellContext } from './shell-context.js';
 
 /** What is known of another replica. */
 interface Peer {
@@ -27,15 +28,27 @@ export class LastWrites {
   /** The last two parameters are those of `StoreHandover`. */
   constructor(
     private readonly host: Pick<ModuleHost, 'clock' | 'closed' | 'cluster'>,
-    private readonly store: { readonly replica: Replica },
+    private readonly store: Pick<ShellContext, 'replica' | 'driver'>,
     private readonly replicas: () => string[],
     private readonly isWithout: (response: unknown) => boolean,
   ) {}
 
-  /** Resolves when each replica has the writes so far, or is silent, or soon after `signal` aborts. */
-  confirm(signal: AbortSignal): Promise<unknown> {
+  /** See `BarrierStore`. The next holder of a durable store reads the backend, so it needs no other replica. */
+  send({ log, writeBehind }: Saving, signal: AbortSignal, isLeaving: boolean): Promise<unknown> | undefined {
+    this.store.driver.dispatch({ type: 'flush' });
+    const waits = log && !isLeaving ? [] : this.#confirmAll(signal);
+    // A store that closes reports its unsaved changes.
+    if (log && writeBehind?.unsaved) waits.push(writeBehind.saved(BRIEF_MS).catch(() => {}));
+    return waits.length > 0 ? Promise.all(waits) : undefined;
+  }
+
+  /** Each resolves when a replica has the writes so far, or is silent, or soon after `signal` aborts. */
+  #confirmAll(signal: AbortSignal): Promise<unknown>[] {
     const { writtenThrough, isPaused } = this.store.replica;
-    return Promise.all(isPaused ? [] : this.replicas().map((id) => this.#confirm(id, writtenThrough, signal)));
+    const replicas = isPaused ? [] : this.replicas();
+    for (const id of this.#peers.keys()) if (!replicas.includes(id)) this.#peers.delete(id);
+    const behind = replicas.filter((id) => (this.#peers.get(id)?.through ?? 0) < writtenThrough);
+    return behind.map((id) => this.#confirm(id, writtenThrough, signal));
   }
 
   async #confirm(id: string, through: number, signal: AbortSignal): Promise<void> {
@@ -75,6 +88,7 @@ export class LastWrites {
     if (this.isWithout(response)) return true;
     const { has } = replica.readHas(response);
     const { p, q = 0 } = record(response);
-    return p === undefined || Math.max(has.get(replica.vectors.writer) ?? 0, number(q)) >= through;
+    // A removal from a map or set takes no new time, so a sync at `through` may have come before it.
+    return p === undefined || (has.get(replica.vectors.writer) ?? 0) > through || number(q) >= through;
   }
 }

@@ -46,7 +46,13 @@ export class LocalWrites {
       this.#writes.delete(ref);
       throw error;
     }
-    const saved = settled.then(() => this.saving.saved(untilMs));
+    const isLate = this.saving.log && this.store.host.writeBarrier.beginWrite();
+    const saved = settled.then(async () => {
+      await this.saving.saved(untilMs);
+      if (!isLate?.()) return;
+      const why = 'the write was saved after this member had lost a lock or leadership';
+      throw new GossipError('ERR_LOCK_LOST', `${why}, so the next holder may not have read it`);
+    });
     const confirmed = this.store.host.turns.after(this.saving.log ? this.#paced(saved, ref) : saved);
     // A caller that does not await the write finds the failure in the counters and the log.
     confirmed.catch((error) =>

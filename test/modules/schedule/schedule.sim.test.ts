@@ -54,13 +54,13 @@ describe('at most once', () => {
   test('a firing whose claim is slow is not overtaken', async () => {
     const { locks, start, shifted, times, events, until, pause } = await jobs(4);
     const slow = locks[3] as Locks;
-    const tryAcquire = slow.tryAcquire.bind(slow);
-    vi.spyOn(slow, 'tryAcquire').mockImplementationOnce((...args) => pause(1500).then(() => tryAcquire(...args)));
+    const tryAcquire = slow.tryAcquireForJob.bind(slow);
+    vi.spyOn(slow, 'tryAcquireForJob').mockImplementationOnce((...args) => pause(1500).then(() => tryAcquire(...args)));
     await until(0.5);
     start(3, EACH_SECOND);
     start(0, EACH_SECOND, { clock: shifted(() => -100) });
     await until(6.9);
-    expect(slow.tryAcquire).toHaveBeenCalled();
+    expect(slow.tryAcquireForJob).toHaveBeenCalled();
     expect([times(), events]).toEqual([range(1, 6), []]);
   });
 
@@ -127,7 +127,9 @@ describe('firings that do not run', () => {
     start(3, EACH_TEN);
     start(0, EACH_TEN, { clock: shifted(() => -100) });
     await until(15);
-    vi.spyOn(locks[3] as Locks, 'tryAcquire').mockImplementation(() => member(3).close().then(failing('crashed')));
+    vi.spyOn(locks[3] as Locks, 'tryAcquireForJob').mockImplementation(() =>
+      member(3).close().then(failing('crashed')),
+    );
     await until(21);
     events.length = 0;
     await until(41);
@@ -162,7 +164,7 @@ describe('firings that do not run', () => {
 
   test('a member that stops reports the firing it took', async () => {
     const { h, locks, member, start, events, until } = await jobs(4);
-    vi.spyOn(locks[3] as Locks, 'tryAcquire').mockRejectedValue(new Error('no response'));
+    vi.spyOn(locks[3] as Locks, 'tryAcquireForJob').mockRejectedValue(new Error('no response'));
     start(3, EACH_TEN);
     await until(11);
     await h.within(member(3).leave(), 8000);

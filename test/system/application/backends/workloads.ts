@@ -88,6 +88,10 @@ export class BackendJobs implements Workload {
     this.#schedules.add(server, await (this.#jobs.get(server) as Jobs).cron(...args));
   }
 
+  whileLeader(server: Server, ...args: Parameters<Jobs['whileLeader']>): void {
+    (this.#jobs.get(server) as Jobs).whileLeader(...args);
+  }
+
   verify(): Promise<void> {
     return this.#schedules.expectIdle();
   }
