@@ -6,7 +6,7 @@ import { isolate } from '../base/async-context.js';
 import type { GossipError } from '../base/errors.js';
 import type { HealthReasons } from '../base/health-reason.js';
 import type { Core } from '../protocol/member.js';
-import type { Extension, Shell } from './shell.js';
+import type { Extension, SeedVerdict, Shell } from './shell.js';
 import { isLoadingStores, isStarting } from './starting.js';
 
 /** The part of `joinTimeoutMs` after which a silent seed is checked. The rest is left for the check. */
@@ -18,7 +18,7 @@ const OTHER_KEY_MS = 60_000;
 /** A seed has stopped when this many checks in a row fail. Source: guess; three timeouts outlast a pause of 10 s. */
 const MISSES_MAX = 3;
 
-export class SeedCheck implements Extension {
+export class SeedCheck implements Extension, SeedVerdict {
   /** The seeds that had another key when this member started, each with its failed checks since the last response. */
   readonly #otherKeys = new Map<string, number>();
   readonly #checking = new Set<string>();
