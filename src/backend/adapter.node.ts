@@ -32,7 +32,7 @@ export const PASSWORD_FIX = 'Check the user and password in the URL, and write %
 
 const CERTIFICATE: Fix = [
   /certificate|altname|UnknownIssuer/i,
-  'Add sslrootcert=FILE with the CA to the URL, or use sslmode=require without it, which skips verification',
+  'Add sslrootcert=FILE with the CA to the URL, or use sslmode=no-verify without it, which skips verification',
 ];
 
 /** Converts a driver's error. The result has no `cause`, because drivers attach the arguments of a failed login. */

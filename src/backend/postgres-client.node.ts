@@ -23,8 +23,7 @@ export async function connectClient(
   warn?: (text: string) => void,
 ): Promise<Client> {
   const mustBind = url.parameters.get('channel_binding')?.toLowerCase() === 'require';
-  const attempt = async (usesTls: boolean): Promise<Client> => {
-    signal.throwIfAborted();
+  const create = (usesTls: boolean, binds: boolean): Client => {
     const client = new driver.Client({
       host: url.host,
       port: url.port,
@@ -32,12 +31,18 @@ export async function connectClient(
       password: url.password || undefined,
       database: url.database,
       // Without `host`, older versions of `pg` check the certificate of an IP address against `localhost`.
-      ssl: usesTls && { ...url.tls(), host: url.host },
+      ssl: usesTls && { ...url.tls(binds), host: url.host },
       options: url.parameters.get('options')?.replaceAll('+', ' '),
       application_name: url.parameters.get('application_name') ?? 'isogossip',
-      enableChannelBinding: mustBind,
+      enableChannelBinding: binds,
     });
-    if (mustBind && !requireBinding(client, usesTls)) warn?.(CANNOT_BIND);
+    if (!binds || requireBinding(client, usesTls)) return client;
+    warn?.(CANNOT_BIND);
+    return create(usesTls, false);
+  };
+  const attempt = async (usesTls: boolean): Promise<Client> => {
+    signal.throwIfAborted();
+    const client = create(usesTls, mustBind);
     let isOpen = false;
     const close = () => {
       signal.removeEventListener('abort', close);

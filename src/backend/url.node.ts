@@ -20,12 +20,16 @@ export interface ServerUrl {
   readonly database: string;
   /** Adapters ignore unknown parameters, which are meant for the application's own client. */
   readonly parameters: ReadonlyMap<string, string>;
+  /** `require` verifies the server. Where a URL means otherwise by it, as one for Redis does, this is `no-verify`. */
   readonly sslmode: string;
-  /** Reads the certificate files again, because they may be replaced while the process runs. */
-  tls(): ConnectionOptions;
+  /**
+   * Reads the certificate files again, because they may be replaced while the process runs.
+   * @param isBound - channel binding will prove the server.
+   */
+  tls(isBound?: boolean): ConnectionOptions;
 }
 
-const SSL_MODES = ['disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full'];
+const SSL_MODES = ['disable', 'allow', 'prefer', 'no-verify', 'require', 'verify-ca', 'verify-full'];
 const VARIABLE = /^(\$[{(]{0,2} ?[A-Za-z_][\w.]* ?[)}]{0,2}|%[A-Z_]{3,}%)([/\\]|$)/;
 const UNEXPANDED = 'contains a variable that was not expanded. Set it to the value itself, or set it in a shell';
 
@@ -120,10 +124,11 @@ export function readServerUrl(value: string, source: string, kind: 'postgres' | 
   if (kind === 'postgres' && !/^[\w-]{1,63}$/.test(parameters.get('schema') || 'public')) {
     throw invalid(source, 'has a schema with characters other than letters, digits, _ and -. Choose another schema');
   }
+  if (kind === 'postgres') refuseRequireAuth(parameters, source);
 
   const name = kind === 'redis' ? scheme.toLowerCase() : kind;
   const sslmode = readSslMode(name.replace('valkey', 'redis'), parameters, source);
-  const tls = () => tlsOptions(sslmode, parameters, source);
+  const tls = (isBound = false) => tlsOptions(sslmode, isBound, parameters, source);
   tls();
   const shown = host.startsWith('/') ? encodeURIComponent(host) : host.includes(':') ? `[${host}]` : host;
   return {
@@ -140,13 +145,32 @@ export function readServerUrl(value: string, source: string, kind: 'postgres' | 
   };
 }
 
+/** `pg` logs in as the server asks it to, so it would send a password that this setting is meant to protect. */
+function refuseRequireAuth(parameters: ReadonlyMap<string, string>, source: string): void {
+  let methods = parameters.get('require_auth');
+  const [where, fix] =
+    methods === undefined ? ['is used with PGREQUIREAUTH', 'Unset it'] : ['has require_auth', 'Remove it'];
+  try {
+    methods ??= process.env.PGREQUIREAUTH;
+  } catch {
+    // Deno's `--allow-env=LIST` omits it.
+  }
+  if (!methods) return;
+  const instead = 'add channel_binding=require or sslmode=verify-full to the URL';
+  throw invalid(source, `${where}, which a replica cannot enforce. ${fix}, and ${instead}`);
+}
+
 function readSslMode(scheme: string, parameters: ReadonlyMap<string, string>, source: string): string {
   let mode = scheme === 'postgres' ? process.env.PGSSLMODE || 'prefer' : scheme === 'redis' ? 'disable' : 'verify-full';
-  // `ssl`, `no-verify` and `sslaccept` are the spellings of pg and Prisma.
-  if (scheme === 'postgres' && /^(true|1|no-verify)$/i.test(parameters.get('ssl') ?? '')) mode = 'require';
-  if (scheme === 'redis' && /^(true|1)$/i.test(parameters.get('ssl') ?? '')) mode = 'verify-full';
+  // `ssl`, `no-verify`, `uselibpqcompat` and `sslaccept` are the spellings of pg, postgres and Prisma.
+  const ssl = (parameters.get('ssl') ?? '').replace(/^(true|1)$/i, 'true');
+  if (scheme === 'postgres' && /^(true|no-verify|require|verify-full)$/i.test(ssl))
+    mode = ssl.replace('true', 'require');
+  if (scheme === 'redis' && ssl === 'true') mode = 'verify-full';
   if (parameters.get('sslrootcert') === 'system') mode = 'verify-full';
-  mode = (parameters.get('sslmode') || mode).toLowerCase().replace('no-verify', 'require');
+  mode = (parameters.get('sslmode') || mode).toLowerCase();
+  const optsOut = parameters.get('uselibpqcompat') === 'true' || parameters.get('sslaccept') === 'accept_invalid_certs';
+  if (mode === 'require' && (scheme !== 'postgres' || optsOut)) mode = 'no-verify';
   if (parameters.get('sslaccept') === 'strict' && mode !== 'disable') mode = 'verify-full';
 
   // Redis cannot negotiate TLS.
@@ -158,8 +182,16 @@ function readSslMode(scheme: string, parameters: ReadonlyMap<string, string>, so
   return mode;
 }
 
-/** As in libpq, a root certificate turns verification on, and only `verify-full` checks the host's name. */
-function tlsOptions(mode: string, parameters: ReadonlyMap<string, string>, source: string): ConnectionOptions {
+/**
+ * As in libpq, a root certificate turns verification on, and then only `verify-full` checks the host's name. Without
+ * one, `require` verifies as `verify-full` does, as in `pg` 8.
+ */
+function tlsOptions(
+  mode: string,
+  isBound: boolean,
+  parameters: ReadonlyMap<string, string>,
+  source: string,
+): ConnectionOptions {
   const read = (name: string): string | undefined => {
     const path = parameters.get(name);
     try {
@@ -170,10 +202,11 @@ function tlsOptions(mode: string, parameters: ReadonlyMap<string, string>, sourc
   };
   const ca = read('sslrootcert');
   const key = read('sslkey');
+  const checksName = mode === 'verify-full' || (mode === 'require' && ca === undefined && !isBound);
   return {
-    rejectUnauthorized: mode === 'verify-full' || ca !== undefined,
+    rejectUnauthorized: checksName || ca !== undefined,
     ...(ca !== undefined && { ca }),
     ...(key !== undefined && { key, cert: read('sslcert') }),
-    ...(mode !== 'verify-full' && { checkServerIdentity: () => undefined }),
+    ...(!checksName && { checkServerIdentity: () => undefined }),
   };
 }

@@ -51,7 +51,7 @@ test.each([
   ['postgres://db?SSLMODE=Require', 'require'],
   ['postgres://db?ssl=true', 'require'],
   ['redis://db?ssl=true', 'verify-full'],
-  ['postgres://db?sslmode=no-verify', 'require'],
+  ['postgres://db?sslmode=no-verify', 'no-verify'],
   ['postgres://db?sslrootcert=system', 'verify-full'],
   ['postgres://db?sslmode=require&sslaccept=strict', 'verify-full'],
   ['redis://db', 'disable'],
@@ -59,6 +59,35 @@ test.each([
 ])('%s has the TLS mode %s', (url, sslmode) => {
   vi.stubEnv('PGSSLMODE', '');
   expect(parse(url).sslmode).toBe(sslmode);
+});
+
+test.each([
+  ['postgres://db?sslmode=require', '', 'name'],
+  ['postgres://db?ssl=true', '', 'name'],
+  ['postgres://db?ssl=1', 'no-verify', 'name'],
+  ['postgres://db?ssl=require', '', 'name'],
+  ['postgres://db?ssl=verify-full', '', 'name'],
+  ['postgres://db', 'require', 'name'],
+  ['postgres://db?sslmode=require&sslrootcert=', '', 'name'],
+  ['postgres://db?sslmode=require&sslrootcert=system', '', 'name'],
+  ['postgres://db?sslmode=require&sslrootcert=package.json', '', 'issuer'],
+  ['postgres://db?sslmode=require&sslmode=no-verify', 'require', 'nothing'],
+  ['postgres://db?ssl=no-verify', '', 'nothing'],
+  ['postgres://db', 'no-verify', 'nothing'],
+  ['postgres://db?sslmode=require&uselibpqcompat=true', '', 'nothing'],
+  ['postgres://db?sslmode=require&sslaccept=accept_invalid_certs', '', 'nothing'],
+  ['postgres://db', '', 'nothing'],
+  ['rediss://db?sslmode=require&require_auth=password', '', 'nothing'],
+])('%s with PGSSLMODE=%s verifies: %s', (url, variable, expected) => {
+  vi.stubEnv('PGSSLMODE', variable);
+  const { rejectUnauthorized, checkServerIdentity } = parse(url).tls();
+  expect(rejectUnauthorized ? (checkServerIdentity ? 'issuer' : 'name') : 'nothing').toBe(expected);
+});
+
+test('PGREQUIREAUTH is refused, unless the URL overrides it', () => {
+  vi.stubEnv('PGREQUIREAUTH', 'scram-sha-256');
+  expect(() => parse('postgres://db')).toThrow(/PGREQUIREAUTH, which a replica cannot enforce. Unset it/);
+  for (const url of ['postgres://db?require_auth=', 'redis://db']) expect(parse(url).host).toBe('db');
 });
 
 test.each([
@@ -102,6 +131,7 @@ test.each<[unknown, string]>([
   ['postgres://app:hunter2@db?sslmode=on', 'verify-full'],
   ['postgres://app:hunter2@db?sslmode=verify-ca', 'needs sslrootcert'],
   ['postgres://app:hunter2@db?sslrootcert=missing.pem', 'ENOENT'],
+  ['postgres://app:hunter2@db?require_auth=scram-sha-256', 'Remove it, and add channel_binding=require'],
   ['rediss://:hunter2@db?sslmode=disable', 'invalid sslmode'],
   ['redis://:hunter2@db/shop', 'database number'],
   ['file:', 'needs a directory'],

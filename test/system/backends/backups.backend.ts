@@ -80,6 +80,18 @@ test.each(['isogossip', 'public'])('a table in %s is restored in place and elsew
   }
 });
 
+test('backup and restore accept a URL with sslmode=no-verify', async () => {
+  const secure = await startPostgres({ tls: true });
+  onTestFinished(secure.close);
+  const env = { DATABASE_URL: `${secure.url}?sslmode=no-verify` };
+  const database = await connect(env.DATABASE_URL, 'shop');
+  await database.appendLog('plans', Uint8Array.of(1));
+  for (const command of [DUMP_POSTGRES, block('pg_dump --exclude')]) await bash(command, env);
+  await database.appendLog('plans', Uint8Array.of(2));
+  await bash(RESTORE_POSTGRES, env);
+  expect((await database.readLog('plans', undefined)).items).toHaveLength(1);
+});
+
 test.each([
   ['isogossip.sql', DUMP_POSTGRES],
   ['isogossip.rdb', DUMP_REDIS],

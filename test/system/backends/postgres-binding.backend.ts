@@ -89,14 +89,17 @@ test.each([
   expect(received).not.toContain(SECRET);
 });
 
-test('a driver that cannot bind warns once and connects', async () => {
+test('a driver that cannot bind warns, and verifies the certificate', async () => {
   class Client extends pg.Client {
     constructor(config: pg.ClientConfig) {
       super({ ...config, enableChannelBinding: false });
     }
   }
-  const backend = createPostgresBackend(readServerUrl(urlOf('postgres'), 'the URL', 'postgres'), { Client });
-  const member = await start('', 'shop', { backend });
+  const startWith = (url: string) =>
+    start('', 'shop', { backend: createPostgresBackend(readServerUrl(url, 'the URL', 'postgres'), { Client }) });
+  const member = await startWith(`${urlOf('postgres')}&sslrootcert=${CERTIFICATE}`);
   await expect.poll(() => member.health().ready, SOON).toBe(true);
   expect(log.match(/channel_binding=require is ignored.*Install pg 8.14/g)).toHaveLength(1);
+  await startWith(urlOf('postgres'));
+  await expect.poll(() => log, SOON).toMatch(/self.signed.*sslmode=no-verify/);
 });

@@ -150,18 +150,22 @@ test('no setting stays in the sessions of a pooler', async () => {
   expect(rows).toEqual([{ lock_timeout: '0' }]);
 });
 
-test('sslmode follows libpq', async () => {
+test('each sslmode negotiates and verifies as documented', async () => {
   const otherCa = join(secure.folder, 'other.pem');
   writeFileSync(otherCa, rootCertificates[0] as string);
   for (const mode of ['disable', 'allow', 'prefer']) await connect(`${plain.url}?sslmode=${mode}`);
-  for (const mode of ['allow', 'prefer', 'require']) await connect(`${secure.url}?sslmode=${mode}`);
+  for (const mode of ['allow', 'prefer', 'no-verify']) await connect(`${secure.url}?sslmode=${mode}`);
   for (const mode of ['require', 'verify-ca', 'verify-full']) {
     await connect(`${secure.url}?sslmode=${mode}&sslrootcert=${CERTIFICATE}`);
     expect(await failure(connect(`${secure.url}?sslmode=${mode}&sslrootcert=${otherCa}`))).toMatch(/certificate/);
   }
   expect(await failure(connect(`${plain.url}?sslmode=require`))).toMatch(/does not support SSL.*sslmode=prefer/);
   expect(await failure(connect(`${secure.url}?sslmode=disable`))).toMatch(/no encryption.*sslmode/);
-  expect(await failure(connect(`${secure.url}?sslmode=verify-full`))).toMatch(/self.signed.*skips verification/);
+  for (const query of ['sslmode=verify-full', 'sslmode=require', 'ssl=true', 'sslmode=require&sslrootcert=']) {
+    expect(await failure(connect(`${secure.url}?${query}`))).toMatch(
+      /self.signed.*sslrootcert=FILE.*sslmode=no-verify/,
+    );
+  }
 
   // This spelling of the address is not in the certificate.
   const otherName = `${secure.url.replace('127.0.0.1', '127.1')}?sslrootcert=${CERTIFICATE}`;

@@ -68,7 +68,7 @@ test('expired entries are deleted, and then their key', async () => {
 test('a certificate is verified unless sslmode=require', async () => {
   const server = await start({ tls: true });
   const url = server.url.replace('?sslmode=require', '');
-  expect(await failure(connect(url))).toMatch(/self.signed.*sslmode=require.*skips verification/);
+  expect(await failure(connect(url))).toMatch(/self.signed.*sslmode=no-verify.*skips verification/);
   await useAll(`${url}?sslrootcert=${CERTIFICATE}`);
   expect(await failure(connect(url.replace('rediss', 'redis')))).toMatch(/needs rediss:/);
 });

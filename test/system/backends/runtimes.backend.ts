@@ -60,7 +60,8 @@ test.each(Object.entries(RUNTIMES))('%s uses each backend and TLS mode, and exit
 });
 
 test.each(Object.entries(RUNTIMES))('%s refuses an unknown certificate', async (_name, runtime) => {
-  const program = launch([...runtime, 'urls.mjs', ...withQuery('?sslmode=verify-full')]);
+  const [postgres, redis] = withQuery('?sslmode=');
+  const program = launch([...runtime, 'urls.mjs', `${postgres}require`, `${redis}verify-full`]);
   for (const scheme of ['postgres', 'rediss']) await program.prints(new RegExp(`${scheme}://.*skips verification`));
   expect(program.printed).not.toContain(SECRET);
 });
