@@ -61,6 +61,8 @@ export interface Stored {
   readonly version?: string | undefined;
   /** Absent if there is no record, or if it still has the known version. */
   readonly value?: string | undefined;
+  /** The database has restarted since the record was written, and may have lost later writes. It has a new version. */
+  readonly isOutdated?: boolean;
 }
 
 /** @internal Bytes for the listener with a name. */

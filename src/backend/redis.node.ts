@@ -51,16 +51,31 @@ for i = 1, #all, 2 do
 end
 return live`;
 
-const READ = `${NOW}
+/** Starts the version of a record that may have lost writes. It is never stored. */
+const OUTDATED = 'outdated/';
+
+/**
+ * A record's field `run` names the run of Redis that wrote it. Without an append-only file, a record of another run comes
+ * from a snapshot. It then has another version, so a write that expects the earlier one fails. Each command checks this,
+ * because a proxy may keep a connection open through a restart. A write of 0.9.0 leaves the field as it is.
+ */
+const VERSION = `local function info(part) return tostring(redis.pcall('info', part)) end
+local run, was = info('server'):match('run_id:(%x+)'), redis.call('hget', KEYS[1], 'run')
 local version = redis.call('hget', KEYS[1], 'version')
+if version and run and was and was ~= run and not info('persistence'):find('aof_enabled:1') then
+version = '${OUTDATED}' .. version end`;
+
+const READ = `${NOW} ${VERSION}
 local value = version and version ~= ARGV[1] and redis.call('hget', KEYS[1], 'value')
 local omits = value and #ARGV > 1 and redis.sha1hex(string.sub(value, -ARGV[2])) == ARGV[3]
 return {now, version, omits and string.sub(value, 1, -ARGV[2] - 1) or value, omits}`;
 
-const WRITE = `if (redis.call('hget', KEYS[1], 'version') or '') ~= ARGV[1] then return false end
+const WRITE = `${VERSION}
+if (version or '') ~= ARGV[1] then return false end
 local tail = #ARGV > 3 and string.sub(redis.call('hget', KEYS[1], 'value') or '', -ARGV[4])
 if tail and redis.sha1hex(tail) ~= ARGV[5] then return false end
 redis.call('hset', KEYS[1], 'version', ARGV[2], 'value', ARGV[3] .. (tail or ''))
+if run and run ~= was then redis.call('hset', KEYS[1], 'run', run) end
 return ARGV[2]`;
 
 const tailValues = (tail?: Tail) => (tail ? [tail.length, tail.hash] : []);
@@ -214,7 +229,8 @@ async function connect(url: ServerUrl, Driver: RedisDriver, options: ConnectOpti
         type Reply = [nowMs: number, version: string | null, value: string | null, omits: 1 | null];
         const key = `record:${storedName(name)}`;
         const [nowMs, version, value, omits] = await run<Reply>(READ, key, known ?? '', ...tailValues(tail));
-        return { nowMs, version: version ?? undefined, value: value ?? undefined, omitsTail: omits === 1 };
+        const stored = { nowMs, version: version ?? undefined, value: value ?? undefined, omitsTail: omits === 1 };
+        return version?.startsWith(OUTDATED) ? { ...stored, isOutdated: true } : stored;
       },
       async write(name, expected, value, tail) {
         const values = [expected ?? '', randomUUID(), value, ...tailValues(tail)];

@@ -114,6 +114,25 @@ describe('a record that returns to an older state', () => {
     expect(runs.filter((at) => at >= 30)).toEqual([30, 35, 40, 65, 70, 75]);
   });
 
+  test('an outdated record stays closed for its longest session', async () => {
+    const holder = await world.start();
+    const held = await acquire(await createLocks(holder, { sessionTtlMs: 60_000 }), 62_000);
+    vi.spyOn(recordsOf(holder) as Records, 'read').mockRejectedValue(new Error('cut off'));
+    vi.spyOn(recordsOf(holder) as Records, 'write').mockRejectedValue(new Error('cut off'));
+    const newcomer = await world.start();
+    const records = recordsOf(newcomer) as Records;
+    const read = records.read.bind(records);
+    vi.spyOn(records, 'read').mockImplementationOnce(async (...args) => ({
+      ...(await read(...args)),
+      isOutdated: true,
+    }));
+    const locks = await createLocks(newcomer);
+    const next = locks.acquire('other').then(({ token }) => [held.signal.aborted, token > held.token]);
+    await pass(63_000);
+    expect(await next).toEqual([true, true]);
+    expect(newcomer.health().reasons).toContainEqual(expect.stringMatching(/restarted from a snapshot.*for 60 s/));
+  });
+
   test('a session that had ended closes the record', async () => {
     const [a, b] = [await open(), await open()];
     await acquire(a, 17_000);

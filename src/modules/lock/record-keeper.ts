@@ -198,15 +198,19 @@ export class RecordKeeper implements LockKeeper {
       startMs - this.#previousMs < FOLLOWS_MS && waiting.some((call) => call.command && !this.#wouldOvertake(call));
     this.#previousMs = Number.NEGATIVE_INFINITY;
     // Only a closed record needs `nowMs`, and that is always read.
-    const { nowMs, version, value } = skipsRead
-      ? { nowMs: 0, version: known, value: undefined }
-      : await this.records.read(this.#recordName, known);
+    const {
+      nowMs,
+      version,
+      value,
+      isOutdated = false,
+    } = skipsRead ? { nowMs: 0, version: known, value: undefined } : await this.records.read(this.#recordName, known);
     // The read may have waited for a connection, so only the write tells how long a round takes.
     const readMs = clock.now();
     const retry = () => this.options.random() * 2 * (clock.now() - readMs);
     // A missing record may have had holders. It is never rebuilt from memory, which may be out of date.
     if (version === undefined) return this.#replace(undefined, 0).then(retry);
-    if (value !== undefined && !this.#load(version, value, nowMs)) return this.#discard(version).then(retry);
+    if (value !== undefined && !this.#load(version, value, nowMs, isOutdated))
+      return this.#discard(version, isOutdated).then(retry);
     const calls = waiting.filter((call) => this.#calls.has(call) && !this.#wouldOvertake(call));
     const { term, longestMs } = this.#head;
     if (term === 0) {
@@ -252,8 +256,11 @@ export class RecordKeeper implements LockKeeper {
     return `locks/${this.options.name}`;
   }
 
-  /** @returns false if the record has lost writes. @throws GossipError `ERR_STORAGE` */
-  #load(version: string, value: string, nowMs: number): boolean {
+  /**
+   * @returns false if the record has lost writes, or may have. Its sessions still tell how long to wait.
+   * @throws GossipError `ERR_STORAGE`
+   */
+  #load(version: string, value: string, nowMs: number, isOutdated: boolean): boolean {
     this.#stored = undefined;
     const record = decodeRecord(value);
     const { term, longestMs, table } = record;
@@ -262,7 +269,7 @@ export class RecordKeeper implements LockKeeper {
       term === 0 ? longestMs : 0,
       ...table.sessions.map(({ ttlMs }) => ttlMs),
     );
-    if (term > 0 && isRolledBack(record, this.#latest)) return false;
+    if (isOutdated || (term > 0 && isRolledBack(record, this.#latest))) return false;
     // A closed record opens with a higher term than the last, unless the backend's clock was set back.
     this.#latest = { ...record, term: term || Math.min((this.#latest?.term ?? 0) + 1, termAt(nowMs)) };
     this.#table.restore(table);
@@ -275,11 +282,12 @@ export class RecordKeeper implements LockKeeper {
   }
 
   /** A record that has lost writes may lack holders, tokens and firings, so it is treated like a missing one. */
-  async #discard(version: string): Promise<void> {
+  async #discard(version: string, isOutdated: boolean): Promise<void> {
     if (!(await this.#replace(version, 0))) return;
+    const cause = isOutdated ? 'has restarted from a snapshot' : 'has returned to an older state';
     const effect = `so all locks end and none is granted for ${this.#longestMs / 1000} s`;
     const fix = 'make it keep acknowledged writes (Redis: appendonly yes and appendfsync always)';
-    this.host.warn(`the backend ${this.records.label} has returned to an older state, ${effect}; ${fix}`);
+    this.host.warn(`the backend ${this.records.label} ${cause}, ${effect}; ${fix}`);
   }
 
   /** Writes an empty table. The next round reads the outcome. @returns false if another write came first. */

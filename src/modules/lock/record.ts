@@ -29,7 +29,12 @@ export interface Records {
   read(
     name: string,
     known: string | undefined,
-  ): Promise<{ readonly nowMs: number; readonly version?: string | undefined; readonly value?: string | undefined }>;
+  ): Promise<{
+    readonly nowMs: number;
+    readonly version?: string | undefined;
+    readonly value?: string | undefined;
+    readonly isOutdated?: boolean;
+  }>;
   write(name: string, expected: string | undefined, value: string): Promise<string | undefined>;
 }
 

@@ -143,7 +143,10 @@ export async function startPgBouncer(postgres: Postgres): Promise<Server> {
   return { ...server, port, url: postgres.url.replace(`:${postgres.port}/`, `:${port}/`) };
 }
 
-/** @param options.args - further arguments of `redis-server`. With `tls`, the URL skips verification. */
+/**
+ * It has an append-only file, which durable stores need. `stop()` deletes that, unless `args` has `--appendonly`.
+ * @param options.args - further arguments of `redis-server`. With `tls`, the URL skips verification.
+ */
 export async function startRedis({ tls = false, args = [] as string[] } = {}): Promise<RedisServer> {
   const port = await freePort();
   const folder = createFolder();
@@ -152,9 +155,14 @@ export async function startRedis({ tls = false, args = [] as string[] } = {}): P
     ? `--port 0 --tls-port ${port} --tls-cert-file cert.pem --tls-key-file key.pem --tls-auth-clients no`
     : `--port ${port}`;
   const command = `redis-server --bind 127.0.0.1 ${listen}`.split(' ');
-  command.push('--unixsocket', path, '--requirepass', PASSWORD, '--save', '', ...args);
+  command.push('--unixsocket', path, '--requirepass', PASSWORD, '--save', '', '--appendonly', 'yes', ...args);
+  const server = await supervise(folder, command, /ready to accept connections/i, 'SIGKILL');
   return {
-    ...(await supervise(folder, command, /ready to accept connections/i, 'SIGKILL')),
+    ...server,
+    async stop() {
+      await server.stop();
+      if (!args.includes('--appendonly')) await rm(join(folder, 'appendonlydir'), { recursive: true, force: true });
+    },
     port,
     url: tls ? `rediss://:${ESCAPED}@127.0.0.1:${port}?sslmode=require` : `redis://:${ESCAPED}@127.0.0.1:${port}`,
     async call(name, ...values) {

@@ -140,14 +140,14 @@ async function copyPostgres(url: string): Promise<string> {
   return copy.url;
 }
 
-async function redis() {
-  const server = await startRedis({ args: ['--repl-diskless-sync-delay', '0'] });
+async function redis(appendonly = 'yes') {
+  const server = await startRedis({ args: ['--repl-diskless-sync-delay', '0', '--appendonly', appendonly] });
   onTestFinished(() => server.close());
   return { ...server, url: server.url.replace('//', '//default') };
 }
 
 async function copyRedis(url: string): Promise<string> {
-  const copy = await redis();
+  const copy = await redis('no');
   await bash(DUMP_REDIS, { REDIS_URL: url });
   await copy.stop();
   copyFileSync(join(folder, 'isogossip.rdb'), join(copy.folder, 'dump.rdb'));

@@ -127,6 +127,29 @@ test('an error that repeats the login omits the password', async () => {
   expect(await failure(connect(server.url))).toMatch(/unknown command|NOAUTH/);
 });
 
+test.each([
+  ['no', '+@all', true],
+  ['no', '-info', false],
+  ['yes', '+@all', false],
+])('after a restart with appendonly %s and %s, a record is outdated: %s', async (appendonly, rights, isOutdated) => {
+  const server = await start({ args: ['--appendonly', appendonly] });
+  const open = async () => {
+    await server.call('acl', 'setuser', 'default', rights);
+    return connect(server.url, 'shop');
+  };
+  const version = await (await open()).write('locks', undefined, 'saved');
+  await server.call('save');
+  await server.stop();
+  await server.start();
+  const database = await open();
+  const stored = await database.read('locks', version);
+  expect([stored.isOutdated, stored.value]).toEqual(isOutdated ? [true, 'saved'] : [undefined, undefined]);
+  if (isOutdated) expect(await database.write('locks', version, 'prepared earlier')).toBeUndefined();
+  await database.write('locks', stored.version, 'new');
+  const { nowMs: _, ...next } = await database.read('locks', undefined);
+  expect(next).toEqual({ version: expect.any(String), value: 'new' });
+});
+
 const SAVES = '--appendonly yes --appendfsync always';
 
 test.each([

@@ -1,10 +1,65 @@
 /** An upgrade from the previous release and its rollback, on each real backend. */
 import { test, vi } from 'vitest';
+import { startPostgres, startRedis } from '../../support/io/databases.js';
 import { describeReleases, today, type Version } from '../versions/versions.js';
 import { KINDS, newName } from './kinds.js';
 import { alive, echo, optionsFor, SHORT, SOON } from './members.js';
 
+const redis = (appendonly: string) => async () => {
+  const server = await startRedis({ args: ['--appendonly', appendonly] });
+  return { ...server, save: () => server.call('save') };
+};
+
+/** Databases that keep their data through a restart, at least up to the last `save()`. */
+const SAVING = {
+  Postgres: async () => ({ ...(await startPostgres()), save: async () => {} }),
+  'Redis with an append-only file': redis('yes'),
+  'Redis with a snapshot': redis('no'),
+};
+
 function declare(released: Version): void {
+  const restarts = [
+    ...(Object.keys(SAVING) as (keyof typeof SAVING)[]).flatMap((name) => [
+      { name, first: released, second: today, savesGrant: true },
+      { name, first: today, second: released, savesGrant: true },
+    ]),
+    // Two replicas of the previous release would both hold the lock here.
+    { name: 'Redis with a snapshot', first: released, second: today, savesGrant: false } as const,
+    { name: 'Redis with a snapshot', first: today, second: today, savesGrant: false } as const,
+  ];
+  test.concurrent.for(restarts)(
+    'a restart of $name leaves one holder: $first.name, then $second.name, grant saved: $savesGrant',
+    async ({ name, first, second, savesGrant }, { expect, onTestFinished }) => {
+      const database = await SAVING[name]();
+      onTestFinished(() => database.close());
+      const clusterName = newName();
+      async function open(version: Version, url: string | (() => string), sessionTtlMs: number) {
+        const options = { ...optionsFor('', clusterName), backend: url, bind: '127.0.0.1:0' };
+        const cluster = await version['./server'].startCluster(options);
+        onTestFinished(() => cluster.close());
+        return version['./lock'].createLocks(cluster, { sessionTtlMs });
+      }
+      const opener = await open(today, database.url, SHORT.sessionTtlMs);
+      await vi.waitFor(() => opener.withLock('opened', () => {}), SOON);
+      await opener.cluster.leave();
+
+      // The holder never reconnects, and its session is longer than the newcomer's.
+      let isCutOff = false;
+      const holder = await open(first, () => (isCutOff ? '' : database.url), 12_000);
+      await holder.acquire('other');
+      await database.save();
+      const held = await holder.acquire('shared');
+      if (savesGrant) await database.save();
+      isCutOff = true;
+      await database.stop();
+      await database.start();
+
+      const newcomer = await open(second, database.url, SHORT.sessionTtlMs);
+      const next = await vi.waitFor(() => newcomer.acquire('shared'), SOON);
+      expect([held.signal.aborted, next.token > held.token]).toEqual([true, true]);
+    },
+  );
+
   test.concurrent.for(KINDS)(
     'replicas share traffic, locks and jobs on $name',
     async (kind, { expect, onTestFinished }) => {
