@@ -65,6 +65,14 @@ export interface Stored {
   readonly isOutdated?: boolean;
 }
 
+/** @internal Settings with which a database can lose acknowledged writes. */
+export interface SavingRisk {
+  /** Names the settings and their fixes. */
+  readonly cause: string;
+  /** It loses them even if its host never fails, so durable stores refuse it. */
+  readonly isLossy: boolean;
+}
+
 /** @internal Bytes for the listener with a name. */
 export type RelayMessage = readonly [name: string, bytes: Uint8Array];
 
@@ -98,10 +106,10 @@ export interface Database {
   trimLog(name: string, before: LogPosition): Promise<boolean>;
   hasRoom?(bytes: number): Promise<boolean>;
   /**
-   * Why the database can lose acknowledged writes, with the fix, if it tells. Never rejects, and a refusal affects no other call.
+   * Asks whether the database can lose acknowledged writes. Never rejects, and a refusal affects no other call.
    * @param stepMs - the timeout of each step.
    */
-  checkSaving?(stepMs: number): Promise<string | undefined>;
+  checkSaving?(stepMs: number): Promise<SavingRisk | undefined>;
   /**
    * Opens a second connection, which receives the messages for a name. Called at most once.
    * @param name - 32 hexadecimal digits.

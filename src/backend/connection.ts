@@ -8,7 +8,15 @@ import { errorMessage, GossipError, shorten } from '../base/errors.js';
 import { UNTRACED } from '../base/tracing.js';
 import type { LogPage, LogPosition, Logs } from '../modules/backend-logs.js';
 import type { BackendStats, Records } from '../modules/lock/record.js';
-import { type Backend, type Database, type Hints, RefusedError, type Registration, type Stored } from './backend.js';
+import {
+  type Backend,
+  type Database,
+  type Hints,
+  RefusedError,
+  type Registration,
+  type SavingRisk,
+  type Stored,
+} from './backend.js';
 
 /** The timeout of a connect and of a call. Source: guess; a silent connection must be replaced within 10 s. */
 export const CALL_MS = 4000;
@@ -35,6 +43,15 @@ interface Dial {
   readonly opened: Promise<Database>;
 }
 
+/** One check of the database's settings. */
+interface Check {
+  readonly database: Database;
+  /** The end of that connection. */
+  readonly ended: AbortSignal;
+  readonly risk: Promise<SavingRisk | undefined>;
+  atMs: number;
+}
+
 export class BackendConnection implements Records, Logs {
   /** Runs on each new connection, before any call. It must limit its steps, and a second connect to `connectMs`. */
   prepare: (database: Database, connectMs: number) => Promise<void> = async () => {};
@@ -42,6 +59,7 @@ export class BackendConnection implements Records, Logs {
   warn: (advice: string) => void = () => {};
   /** Why the database may lose the writes of durable stores. */
   advice: string | undefined;
+  allowsLossy = false;
   /** Wraps each call, with the connect and `prepare` that it causes. */
   tracer = UNTRACED;
   #attempt: Attempt | undefined;
@@ -56,7 +74,7 @@ export class BackendConnection implements Records, Logs {
   #slow: Dial | undefined;
   #connectAtMs = Number.NEGATIVE_INFINITY;
   #logged = { problem: '', atMs: 0 };
-  #checked: { database: Database; atMs: number } | undefined;
+  #checked: Check | undefined;
   /** The adapter's latest warning. */
   #warning: string | undefined;
   #isClosed = false;
@@ -156,7 +174,7 @@ export class BackendConnection implements Records, Logs {
 
   async readLog(name: string, after: LogPosition | undefined): Promise<LogPage> {
     const page = await this.use((database) => {
-      void this.#checkSaving(database);
+      this.#checkSaving(database);
       return database.readLog(name, after);
     });
     const first = after && page.continues ? after.number + 1 : (page.items[0]?.number ?? 0);
@@ -175,6 +193,18 @@ export class BackendConnection implements Records, Logs {
     return this.use(async (database) => database.hasRoom?.(bytes) ?? true);
   }
 
+  async lossySettings(): Promise<string | undefined> {
+    const check = this.#checked;
+    const risk = await check?.risk;
+    // A database that has gone away looks like one that hides its settings.
+    if (!check || check.ended.aborted)
+      throw new GossipError('ERR_UNREACHABLE', 'the connection to the backend has ended');
+    if (!risk?.isLossy) return undefined;
+    // The caller may try again as soon as the settings are corrected.
+    check.atMs = Number.NEGATIVE_INFINITY;
+    return risk.cause;
+  }
+
   /** Puts the timeout of one call on a step of the present connection. */
   limit<T>(work: Promise<T>, signal = this.ended, ms = CALL_MS): Promise<T> {
     return within(this.clock, ms, { work, signals: [signal] }, `no response in ${Math.round(ms / 1000)} s`);
@@ -187,17 +217,20 @@ export class BackendConnection implements Records, Logs {
   }
 
   /** Asks once for each connection, and again while there is advice. */
-  async #checkSaving(database: Database): Promise<void> {
+  #checkSaving(database: Database): void {
     const atMs = this.clock.now();
     if (this.#checked?.database === database && (!this.advice || atMs - this.#checked.atMs < CHECK_AGAIN_MS)) return;
-    this.#checked = { database, atMs };
-    const { ended } = this;
-    const cause = await database.checkSaving?.(CALL_MS);
-    if (ended.aborted) return;
+    this.#checked = { database, atMs, ended: this.ended, risk: this.#advise(database, this.ended) };
+  }
+
+  async #advise(database: Database, ended: AbortSignal): Promise<SavingRisk | undefined> {
+    const risk = await database.checkSaving?.(CALL_MS);
+    if (ended.aborted) return undefined;
     const advice =
-      cause && `the backend ${this.label} does not save every write, so durable stores can lose data: ${cause}`;
+      risk && `the backend ${this.label} does not save every write, so durable stores can lose data: ${risk.cause}`;
     if (advice && advice !== this.advice) this.warn(advice);
     this.advice = advice;
+    return risk;
   }
 
   #connect(): Attempt {

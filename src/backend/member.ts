@@ -16,13 +16,16 @@ export type BackendMemberOptions = Omit<ClusterOptions, 'transport'> & { transpo
 /**
  * Resolves without waiting for the backend. The member is not ready until it has reached it.
  * @param create - the `createCluster` of the platform.
+ * @param allowsLossy - the default of a store's `allowLossyBackend`.
  */
 export async function createBackendMember(
   backend: Backend,
   options: BackendMemberOptions,
   create: (options: ClusterOptions) => Promise<Cluster>,
+  allowsLossy = false,
 ): Promise<Cluster> {
   const connection = new BackendConnection(backend, options.clusterName ?? '', options.clock ?? systemClock());
+  connection.allowsLossy = allowsLossy;
   const transport = options.transport ?? new Relay(connection);
   const discovery = new Discovery(connection);
   addSeed(

@@ -189,7 +189,8 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
       const text = `select ${SAVING.map((name) => `current_setting('${name}', true) as ${name}`).join(', ')}`;
       const [row] = await inOrder(() => query(text)).catch((): Row[] => []);
       const off = SAVING.filter((name) => row?.[name] === 'off');
-      return off.map((name) => `Postgres has ${name}=off. Set it to on`).join('. ') || undefined;
+      const cause = off.map((name) => `Postgres has ${name}=off. Set it to on`).join('. ');
+      return cause ? { cause, isLossy: false } : undefined;
     },
     async listen(name, bytesMax, receive) {
       const listener = await open();

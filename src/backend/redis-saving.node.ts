@@ -1,12 +1,25 @@
 /** Asks Redis whether it saves and keeps every write. Hosted servers often forbid `CONFIG`, and some also `INFO`. */
 import type { Redis } from 'ioredis';
+import type { SavingRisk } from './backend.js';
+
+const SETTINGS = ['appendonly', 'appendfsync', 'no-appendfsync-on-rewrite', 'maxmemory', 'maxmemory-policy'] as const;
+type Settings = Partial<Record<(typeof SETTINGS)[number], string | undefined>>;
+
+/** With a restart alone, Redis would ignore its snapshot. */
+const TURN_ON =
+  'Run CONFIG SET appendonly yes first, or Redis restarts empty. Then set appendonly yes and appendfsync always in its configuration';
 
 /**
  * @internal Connects and closes `client`. It must serve nothing else, because a proxy may close the connection, or stay
  * silent, after a command that it does not know.
- * @returns the settings that lose writes, with their fixes. `undefined` if there are none, or Redis does not tell.
+ * @param infoByScript - gets `INFO` without `client`, for which Redis may have no free connection.
+ * @returns `undefined` if no setting loses writes, or Redis does not tell.
  */
-export async function checkSaving(client: Redis, signal: AbortSignal): Promise<string | undefined> {
+export async function checkSaving(
+  client: Redis,
+  signal: AbortSignal,
+  infoByScript: () => Promise<string>,
+): Promise<SavingRisk | undefined> {
   const close = () => {
     signal.removeEventListener('abort', close);
     client.disconnect();
@@ -14,32 +27,34 @@ export async function checkSaving(client: Redis, signal: AbortSignal): Promise<s
   };
   signal.addEventListener('abort', close);
   client.on('error', () => {}).on('connect', () => client.stream.on('error', () => {}));
-  const causes = await lossySettings(client).catch(() => []);
+  // `INFO` goes first, so that its result is kept if `CONFIG` ends the connection.
+  const info = await client
+    .connect()
+    .then(() => client.info())
+    .catch(infoByScript)
+    .catch(() => '');
+  const get = async (name: string) => [name, ((await client.config('GET', name).catch(() => [])) as string[])?.[1]];
+  const settings: Settings = Object.fromEntries(await Promise.all(SETTINGS.map(get)));
   close();
-  return causes.filter(Boolean).join('. ') || undefined;
+  return judge(info, settings);
 }
 
-async function lossySettings(client: Redis): Promise<(string | false)[]> {
-  await client.connect();
-  // `INFO` goes first, so that its result is kept if `CONFIG` ends the connection.
-  const info = await client.info().catch(() => '');
+function judge(info: string, settings: Settings): SavingRisk | undefined {
   const field = (name: string) => new RegExp(`^${name}:(\\S+)`, 'm').exec(info)?.[1];
-  const get = async (name: string) => ((await client.config('GET', name).catch(() => [])) as string[])[1];
+  const lacksFile = field('aof_enabled') === '0' || settings.appendonly === 'no';
+  const policy = field('maxmemory_policy') ?? settings['maxmemory-policy'] ?? '';
+  const evicts = policy.startsWith('allkeys-') && (field('maxmemory') ?? settings.maxmemory) !== '0';
+  const cause = [
+    lacksFile ? `Redis has appendonly no. ${TURN_ON}` : flushRisk(settings),
+    evicts && `Redis has maxmemory-policy ${policy}, which can evict a whole store. Set it to noeviction`,
+  ]
+    .filter(Boolean)
+    .join('. ');
+  return cause ? { cause, isLossy: lacksFile || evicts } : undefined;
+}
 
-  async function appending(): Promise<string | false> {
-    const fix = 'Set appendonly yes and appendfsync always';
-    if (field('aof_enabled') === '0' || (await get('appendonly')) === 'no') return `Redis has appendonly no. ${fix}`;
-    const fsync = await get('appendfsync');
-    if (fsync === 'everysec' || fsync === 'no') return `Redis has appendfsync ${fsync}. ${fix}`;
-    const pauses = (await get('no-appendfsync-on-rewrite')) === 'yes';
-    return pauses && 'Redis has no-appendfsync-on-rewrite yes. Set it to no';
-  }
-
-  async function evicting(): Promise<string | false> {
-    const policy = field('maxmemory_policy') ?? (await get('maxmemory-policy'));
-    if (!policy?.startsWith('allkeys-') || (field('maxmemory') ?? (await get('maxmemory'))) === '0') return false;
-    return `Redis has maxmemory-policy ${policy}, which can evict a whole store. Set it to noeviction`;
-  }
-
-  return [await appending(), await evicting()];
+function flushRisk({ appendfsync, 'no-appendfsync-on-rewrite': pauses }: Settings): string | false {
+  if (appendfsync === 'everysec' || appendfsync === 'no')
+    return `Redis has appendfsync ${appendfsync}. Set it to always`;
+  return pauses === 'yes' && 'Redis has no-appendfsync-on-rewrite yes. Set it to no';
 }

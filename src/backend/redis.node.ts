@@ -116,6 +116,8 @@ local used, max = get('used_memory'), get('maxmemory')
 if used == 0 then return tonumber(ARGV[1]) <= ${ASSUMED_ROOM_BYTES} end
 return max == 0 or max - used >= math.min(used, tonumber(ARGV[1]))`;
 
+const INFO = "return tostring(redis.pcall('info'))";
+
 const logKey = (name: string) => `log:${storedName(name)}`;
 
 /** Redis refuses a pattern for a user who already has all keys or all channels. */
@@ -253,7 +255,9 @@ async function connect(url: ServerUrl, Driver: RedisDriver, options: ConnectOpti
     trimLog: async (name, { number, id }) => (await run(TRIM_LOG, logKey(name), number, id)) === 1,
     hasRoom: async (bytes) => (await run(HAS_ROOM, 'members', bytes)) === 1,
     checkSaving: (ms) =>
-      checkSaving(new Driver({ ...clientOptions(url), connectTimeout: ms, commandTimeout: ms }), signal),
+      checkSaving(new Driver({ ...clientOptions(url), connectTimeout: ms, commandTimeout: ms }), signal, () =>
+        run<string>(INFO, 'members'),
+      ),
     async listen(name, bytesMax, receive) {
       const listener = await open().catch(fail);
       listener.on('messageBuffer', (_channel, bytes) => bytes.length <= bytesMax && receive(new Uint8Array(bytes)));

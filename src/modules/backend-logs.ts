@@ -41,6 +41,13 @@ export interface Logs {
   readLog(name: string, after: LogPosition | undefined): Promise<LogPage>;
   /** Deletes the items before a position, oldest first and not atomically. Does nothing if the log lacks that position. */
   trimLog(name: string, before: LogPosition): Promise<void>;
+  /** The default of a store's `allowLossyBackend`. */
+  readonly allowsLossy?: boolean;
+  /**
+   * The settings with which the backend loses logs in ordinary use, with their fixes. Call it after a read.
+   * @throws GossipError `ERR_UNREACHABLE`: read again first.
+   */
+  lossySettings?(): Promise<string | undefined>;
   /** False if copies of a log that take up to `bytes` could fill the backend. */
   hasRoom?(bytes: number): Promise<boolean>;
 }

@@ -1,9 +1,14 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { expect, test, vi } from 'vitest';
-import type { Backend } from '../../src/backend/backend.js';
+import type { Backend, SavingRisk } from '../../src/backend/backend.js';
+import type { Cluster } from '../../src/index.js';
+// `createStore` loads it on demand, which takes real time.
+import '../../src/modules/store/durable.js';
 import { type LogItem, type Logs, logsOf } from '../../src/modules/backend-logs.js';
 import { createLocks } from '../../src/modules/lock/index.js';
 import { recordsOf } from '../../src/modules/lock/record.js';
+import type { StoreOptions } from '../../src/modules/store/options.js';
+import { createStore } from '../../src/modules/store/store.js';
 import { pass, withBackend } from './world.js';
 
 const world = withBackend();
@@ -51,11 +56,57 @@ test('every connect and command runs inside the tracing hook', async () => {
   expect([...seen].sort()).toEqual(methods.map((method) => `${method} in backend`));
 });
 
-test('advice about saving is logged once, and ends when fixed', async () => {
+/** Makes the backend of the next members report its settings. */
+function reportRisk(risk: SavingRisk) {
   const backend = world.backend.client();
-  const checkSaving = vi.fn(async (): Promise<string | undefined> => 'it only takes snapshots');
+  const checkSaving = vi.fn(async (): Promise<SavingRisk | undefined> => risk);
   const connect: Backend['connect'] = async (options) => Object.assign(await backend.connect(options), { checkSaving });
   vi.spyOn(world.backend, 'client').mockReturnValue({ ...backend, connect });
+  return checkSaving;
+}
+
+const LOSSY = { cause: 'it has no file', isLossy: true };
+const REFUSAL = /^ERR_OPTION .*it has no file.*allowLossyBackend: true/;
+
+/** @returns `open`, or the error. */
+async function openStore(member: Cluster, options: StoreOptions = {}, withinMs = 1000): Promise<string> {
+  const result = createStore(member, { durable: true, ...options }).then(
+    () => 'open',
+    ({ code, message }) => `${code} ${message}`,
+  );
+  await pass(withinMs);
+  return result;
+}
+
+test('a lossy backend is refused until it is allowed or fixed', async () => {
+  const checkSaving = reportRisk(LOSSY);
+  const member = await world.start();
+  expect(await openStore(member, { name: 'allowed', allowLossyBackend: true })).toBe('open');
+  expect(await openStore(member)).toMatch(REFUSAL);
+  checkSaving.mockResolvedValue({ ...LOSSY, isLossy: false });
+  expect(await openStore(member)).toBe('open');
+});
+
+test('a lossy backend is refused when it first responds', async () => {
+  reportRisk(LOSSY);
+  world.backend.stop();
+  setTimeout(() => Object.assign(world.backend, { fault: undefined }), 20_000);
+  expect(await openStore(await world.start(), {}, 25_000)).toMatch(REFUSAL);
+});
+
+test('a check that an outage interrupts is repeated', async () => {
+  reportRisk(LOSSY).mockImplementationOnce(async () => {
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    world.backend.stop();
+    await new Promise((resolve) => setTimeout(resolve, 100));
+    world.backend.fault = undefined;
+    return undefined;
+  });
+  expect(await openStore(await world.start(), {}, 8000)).toMatch(REFUSAL);
+});
+
+test('advice about saving is logged once, and ends when fixed', async () => {
+  const checkSaving = reportRisk({ cause: 'it only takes snapshots', isLossy: false });
   const warn = vi.fn();
   const member = await world.start({ logger: { debug() {}, info() {}, warn, error() {} } });
   const read = (waitMs: number) => Promise.all([logsOf(member)?.readLog('log', undefined), pass(waitMs)]);

@@ -69,12 +69,14 @@ export class DurableLog {
 
   /**
    * Loads the store. It waits for a backend that is down, because an empty store would look like lost data.
-   * @throws GossipError `ERR_STORAGE`, `ERR_CLOSED`
+   * @throws GossipError `ERR_STORAGE`, `ERR_CLOSED`, and `ERR_OPTION` for a backend that loses writes.
    */
-  async open(): Promise<void> {
+  async open(allowsLossy = this.logs.allowsLossy): Promise<void> {
     try {
       while (this.#isStale) {
-        await this.#read().catch((error) => (error.code === 'ERR_UNREACHABLE' ? this.#pause() : Promise.reject(error)));
+        await this.#load(allowsLossy).catch((error) =>
+          error.code === 'ERR_UNREACHABLE' ? this.#pause() : Promise.reject(error),
+        );
         if (this.#isClosed) throw new GossipError('ERR_CLOSED', 'the member has closed');
       }
       if (this.#reader.state.lacksStart) throw damaged('its first items are missing');
@@ -84,6 +86,20 @@ export class DurableLog {
     }
     this.#reader.isLoading = false;
     void isolate(() => this.#runRounds());
+  }
+
+  /** Reads the log, and checks the backend's settings. The store stays stale if either fails. */
+  async #load(allowsLossy: boolean | undefined): Promise<void> {
+    await this.#read();
+    if (allowsLossy) return;
+    const cause = await this.logs.lossySettings?.().catch((error) => {
+      this.#readAtMs = Number.NEGATIVE_INFINITY;
+      throw error;
+    });
+    if (!cause) return;
+    const optOut =
+      'To accept the loss, pass allowLossyBackend: true to createStore, or set ISOGOSSIP_ALLOW_LOSSY_BACKEND=1';
+    throw new GossipError('ERR_OPTION', `the backend ${this.logs.label} can lose saved writes: ${cause}. ${optOut}`);
   }
 
   /** Notes versions that must reach the log. Unless somebody saves them sooner, the round after the next one does. */

@@ -97,7 +97,7 @@ test("URLs with providers' parameters or a Unix socket work", async () => {
 });
 
 test('settings that lose commits cause a warning', async () => {
-  const check = async (url: string) => (await connect(url)).checkSaving(4000);
+  const check = async (url: string) => (await (await connect(url)).checkSaving(4000))?.cause;
   expect(await check(secure.url)).toBeUndefined();
   expect(await check(`${secure.url}?options=-c%20synchronous_commit%3Dlocal`)).toBeUndefined();
   expect(await check(`${secure.url}?options=-c%20synchronous_commit%3Doff`)).toMatch(

@@ -160,7 +160,8 @@ test.each([
 ])('the policy %s is reported with %s and %s', async (policy, args, rights) => {
   const server = await start({ args: `${args} --maxmemory 9mb --maxmemory-policy ${policy}`.split(' ') });
   await server.call('acl', 'setuser', 'default', rights);
-  const cause = await (await connect(server.url)).checkSaving(4000);
+  const { cause, isLossy } = (await (await connect(server.url)).checkSaving(4000)) ?? {};
+  expect(isLossy).toBe(true);
   expect(cause).toMatch(new RegExp(`maxmemory-policy ${policy}.*noeviction`));
   expect(cause?.includes('appendonly no')).toBe(args !== SAVES);
 });
@@ -179,7 +180,9 @@ test.each([
   const server = await start({ args: args.split(' ') });
   await server.call('acl', 'setuser', 'default', rights);
   const database = await connect(server.url);
-  expect(await database.checkSaving(4000)).toEqual(setting && expect.stringContaining(`Redis has ${setting}.`));
+  expect(await database.checkSaving(4000)).toEqual(
+    setting && { cause: expect.stringContaining(`Redis has ${setting}.`), isLossy: setting === 'appendonly no' },
+  );
   await database.appendLog('log', Uint8Array.of(1));
   expect(database.losses).toEqual([]);
 });
@@ -196,12 +199,31 @@ test("the guide's settings cause no warning, and survive a kill", async () => {
   expect((await (await connect(server.url, 'shop')).readLog('log', undefined)).items).toHaveLength(50);
 });
 
+test('a Redis without a free connection is still checked', async () => {
+  const server = await start({ args: ['--appendonly', 'no', '--maxclients', '1'] });
+  expect(await (await connect(server.url)).checkSaving(4000)).toMatchObject({ isLossy: true });
+});
+
+test('default settings need the option or its variable', async () => {
+  const { url } = await start({ args: ['--appendonly', 'no'] });
+  const open = async (ISOGOSSIP_ALLOW_LOSSY_BACKEND: string, options = {}) =>
+    createStore(await startMember(url, 'shop', { env: { ISOGOSSIP_ALLOW_LOSSY_BACKEND } }), {
+      durable: true,
+      ...options,
+    });
+  const refusal = /appendonly no.*CONFIG SET appendonly yes.*allowLossyBackend: true.*ISOGOSSIP_ALLOW_LOSSY_BACKEND=1/;
+  for (const value of ['', '0', 'false']) expect(await failure(open(value))).toMatch(refusal);
+  expect(await failure(open('1', { allowLossyBackend: false }))).toMatch(refusal);
+  expect(await failure(open('maybe'))).toMatch(/ISOGOSSIP_ALLOW_LOSSY_BACKEND must be/);
+  await Promise.all([open('1'), open('"true"'), open('', { allowLossyBackend: true })]);
+});
+
 test('unsaved writes cause a warning, and doctor still passes', async () => {
   const { url } = await start();
   const site = new Site(url);
   const member = await startMember(url, 'shop', { key: site.variables.ISOGOSSIP_KEY });
   await createStore(member, { durable: true });
-  await expect.poll(() => log, SOON).toMatch(/does not save every write.*appendonly no/);
+  await expect.poll(() => log, SOON).toMatch(/does not save every write.*appendfsync everysec/);
   expect(await site.cli('doctor', { ISOGOSSIP_CLUSTER_NAME: 'shop' })).toEqual({
     status: 0,
     output: expect.stringMatching(/note: .*does not save every write/),
