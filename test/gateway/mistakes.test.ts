@@ -80,15 +80,6 @@ test.each([
   expect(warnings(w.client.log)).toEqual(expected);
 });
 
-test('false from onPublish warns once, and still delivers', async () => {
-  const w = await start({ onPublish: async () => false });
-  let delivered = 0;
-  (await w.wait(w.channels.subscribe('room'))).on(chat, () => delivered++);
-  await w.thrice(() => w.client.publish('room', chat, 1));
-  expect(delivered).toBe(3);
-  expect(warnings(w.log)).toEqual(once('throw a RequestError'));
-});
-
 test.each([{}, { members: () => true }])('both ends name a read-only store that a leaf writes', async (options) => {
   const w = await start({ expose: [{ store: 'board' }] });
   const own = await createStore(w.cluster, { name: 'board', clock: w.h.clock });

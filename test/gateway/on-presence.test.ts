@@ -128,9 +128,14 @@ describe.each(KINDS)('a %s', (kind) => {
     await w.wait(w.stop(w.servers[0]), 30_000);
     await expectShown('ada', 'resume');
     expect(first.cluster.stats().messagesInvalid).toBe(0);
-    await w.wait(logIn('ben'));
-    await expectShown('ben', 'resume');
-    for (const states of seen) expect([...states]).toEqual(['ada:first', 'ada:update', 'ada:resume', 'ben:resume']);
+    const expected = ['ada:first', 'ada:update', 'ada:resume'];
+    // Only a client can change its user, who then starts with an empty state.
+    if (kind === 'client') {
+      await w.wait(logIn('ben'));
+      await expectShown('ben', String({}));
+      expected.push(`ben:${String({})}`);
+    }
+    for (const states of seen) expect([...states]).toEqual(expected);
   });
 
   test('it sees granted, valid states and no removals', async () => {

@@ -169,13 +169,16 @@ export const SESSION_CASES = {
     session = 'reader';
     await w.h.clock.advance(11_000);
     expect(await w.wait(client.request(ask, null))).toBe('reader');
+    if (kind === 'leaf') return expect(w.wait(logIn(''))).rejects.toThrow('belongs to another user');
     await w.wait(logIn(''));
     expect(await w.wait(client.request(ask, null))).toBe(null);
   },
 
   async 'a delayed request keeps the login that sent it'(kind: Kind) {
+    // A leaf's id passes to another user only if it is fixed, and a new page takes it.
+    const fixed = kind === 'leaf' && { id: '01900000-0000-7000-8000-000000000001' };
     const { w, client, cluster, logIn } = await startBrowser(kind, 'ada', {
-      authorize: ({ ticket }) => ({ user: ticket, session: `of ${ticket}` }),
+      authorize: ({ ticket }) => ({ user: ticket, session: `of ${ticket}`, ...fixed }),
     });
     const calls: unknown[] = [];
     cluster.handle(ask, ({ data, from }) => calls.push([data, from.user, from.session, from.tags]));
@@ -187,8 +190,9 @@ export const SESSION_CASES = {
       w.h.clock.schedule(2000, () => respond(effect, cluster.shell.member(effect.from) ?? from));
     client.request(ask, 1).catch(() => {});
     await w.h.clock.advance(100);
-    await w.wait(logIn('ben'));
-    await w.wait(client.request(ask, 2));
+    const next = fixed ? await openLeaf(w, async () => 'ben') : client;
+    await w.wait(fixed ? next.whenReady() : logIn('ben'));
+    await w.wait(next.request(ask, 2));
     expect(calls).toEqual([
       [1, 'ada', 'of ada', ['user=ada']],
       [2, 'ben', 'of ben', ['user=ben']],

@@ -58,7 +58,7 @@ test('three tabs stay three members when the leader goes', async () => {
   after(() => origin.close());
   const start = async (tab: FakeTab) => {
     const leaf = await createLeaf({
-      transport: webSocketTransport({ gateways: [gateway.url], WebSocket: tab.WebSocket }),
+      transport: webSocketTransport({ gateways: [gateway.url], ticket: 'ada', WebSocket: tab.WebSocket }),
       preset: 'local',
     });
     after(() => leaf.close());
