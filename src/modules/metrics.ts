@@ -120,10 +120,7 @@ export const MODULE_METRICS = {
     changed: count('member', 'Changes to a group member, such as new metadata, that did not remove it from the group'),
     left: count('member', 'Members that left a group'),
     askedAgain: count('request', 'Requests that requestAny() retried at another member'),
-    sendsFailed: count(
-      'message',
-      'Group broadcasts, and requests before a leaf first connects, that did not reach a member',
-    ),
+    sendsFailed: count('message', 'Group broadcasts that did not reach a member'),
     criteriaFailed: count('error', 'Errors thrown by the where functions of a group'),
     handlersFailed,
   },

@@ -5,6 +5,7 @@ import { type AskOptions, createGroup } from '../../src/modules/group/index.js';
 import { createRing } from '../../src/modules/ring/index.js';
 import { gatewayWorld } from '../gateway/world.js';
 import { code, recorder } from '../support/cluster-harness.js';
+import { outcomeOf } from '../support/tab-world.js';
 
 const echo = defineRequest<number[], number[]>('echo');
 const note = defineMessage<number>('note');
@@ -75,23 +76,32 @@ test('up to 256 broadcasts of a group wait, in order', async () => {
   const group = createGroup(leaf, { where: { zone: 'us' } });
   const numbers = [...Array(256).keys()];
   for (const n of numbers) void group.broadcast(note, n);
-  await h.within(group.broadcast(note, 256), 100);
+  await expect(h.within(group.broadcast(note, 256), 100)).rejects.toEqual(code('ERR_OVERLOADED'));
   expect(group.stats().sendsFailed).toBe(1);
   await h.clock.advance(5000);
   expect(received).toEqual(numbers);
 });
 
-test('a broadcast resolves while offline, and arrives later', async () => {
+test('a broadcast resolves only after the first connection', async () => {
   const { h, b, leaf, link } = await load();
   const { to } = link;
   link.to = undefined;
   link.socket?.terminate();
   const received: number[] = [];
   b.on(note, ({ data }) => received.push(data));
-  await h.within(createGroup(leaf, { where: { zone: 'eu' } }).broadcast(note, 1), 1100);
+  const sent = outcomeOf(createGroup(leaf, { where: { zone: 'eu' } }).broadcast(note, 1));
+  await h.clock.advance(1100);
+  expect(sent.value).toBe('pending');
   link.to = to;
   await h.clock.advance(10_000);
-  expect(received).toEqual([1]);
+  expect([sent.value, received]).toEqual(['done', [1]]);
+});
+
+test('a refusal rejects a waiting broadcast, as the cluster’s', async () => {
+  const { h, leaf } = await load({ clusterName: 'other' });
+  const sent = [leaf, createGroup(leaf, { where: { zone: 'eu' } })].map((to) => outcomeOf(to.broadcast(note, 1)));
+  await h.clock.advance(1500);
+  expect(sent.map(({ value }) => value)).toEqual([code('ERR_REFUSED'), code('ERR_REFUSED')]);
 });
 
 test('an empty group fails at once after the first connection', async () => {
@@ -110,12 +120,12 @@ test('a waiting broadcast rejects data that cannot be encoded', async () => {
   await expect(h.within(sent, 100)).rejects.toEqual(code('ERR_CODEC'));
 });
 
-test('closing a group warns about its waiting broadcast', async () => {
+test('closing a group rejects and logs its waiting broadcast', async () => {
   const logger = recorder();
   const { h, leaf } = await load({ logger });
   const group = createGroup(leaf, { where: { zone: 'eu' } });
   const sent = group.broadcast(note, 1);
   group.close();
-  await h.within(sent, 100);
+  await expect(h.within(sent, 100)).rejects.toEqual(code('ERR_CLOSED'));
   expect(logger.lines).toContainEqual(expect.stringMatching(/^warn: .*broadcast\(\) failed/));
 });
