@@ -79,10 +79,6 @@ export function createBaseTransport(options: BaseTransportOptions): Transport {
       throw invalid(address, 'the WebSocket transport cannot exchange frames with Go peers');
     },
 
-    flush() {
-      for (const { connection } of running?.pool.dialled.values() ?? []) connection.flush();
-    },
-
     disconnect: (address) => running?.pool.disconnect(address),
 
     close() {
