@@ -57,20 +57,26 @@ export class Copies {
     return takeData(this.current);
   }
 
-  /** Takes what another page has saved. @returns the part that belongs to the current copy. @throws as `load` */
-  found(saved: StoredChange): StoredChange {
-    const [first = this.#first.user] = usersIn(saved) ?? [];
-    // Another page may have admitted the first user, or deleted the storage.
-    if (this.#first.user === null && !this.#copyOf(first)) this.#first.user = first;
-    this.#needsFullSave ||= first !== this.#first.user || (first !== null && !usersIn(saved));
+  /**
+   * Takes what another page has saved.
+   * @param wasAdmitted - a copy without a user is then a guest's, and must not get a user's data.
+   * @param merge - gives the replica the part that belongs to the current copy.
+   * @throws as `load`
+   */
+  found(saved: StoredChange, wasAdmitted: boolean, merge: (data: StoredChange) => void): void {
+    const users = usersIn(saved);
+    const [first = this.#first.user] = users ?? [];
+    // Another page may have admitted the first user, adopted or deleted the current copy, or deleted the storage.
+    if (!wasAdmitted && this.#first.user === null && !this.#copyOf(first)) this.#first.user = first;
+    this.#needsFullSave ||= first !== this.#first.user || (users ? !users.includes(this.current.user) : first !== null);
     for (const copy of this.#split(saved, first)) {
       const known = this.#copyOf(copy.user);
       if (known) known.data = known === this.current ? copy.data : combined([known.data, copy.data]);
       else this.#all.push(copy);
     }
     this.#first = this.#copyOf(first) as Copy;
+    merge(takeData(this.current));
     this.#revise();
-    return takeData(this.current);
   }
 
   /** Gives the current copy, which has no user, to this one. @returns the user's earlier data, to merge into it. */

@@ -95,9 +95,13 @@ export class Saving {
 
   /** The callbacks for a persistence. */
   #owner(): StoreOwner {
+    const merge = (change: StoredChange) => void this.store.driver.dispatch(restoreInput(change));
     return {
       warn: (text) => this.store.host.log('warn', text),
-      found: (change) => void this.store.driver.dispatch(restoreInput(this.copies?.found(change) ?? change)),
+      found: (change) => {
+        if (this.copies) this.copies.found(change, this.store.cluster.self.via !== undefined, merge);
+        else merge(change);
+      },
       rereading: (done) => {
         this.#rereadsUntilMs = this.store.nowMs() + REREAD_MS;
         const end = () => {

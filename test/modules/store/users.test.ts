@@ -57,6 +57,8 @@ async function browser(compacts = false) {
       back() {
         isCached = true;
       },
+      /** The storage is read again at once, without a save. */
+      reread: () => owner?.found(combined(disk.saved)),
       close: () => h.within(leaf.leave(), 30_000),
     };
   }
@@ -171,6 +173,55 @@ test.each([true, false])('a cached page keeps its user after a deletion (next us
   expect(page.store.keys().sort()).toEqual(['diary', 'draft']);
   await page.close();
   expect([await visit('ben'), await visit('ada')]).toEqual([isBenFirst ? ['list'] : [], ['diary', 'draft']]);
+});
+
+test("a cached page merges another page's writes during a save", async () => {
+  const { load, visit } = await browser();
+  await visit('ada');
+  const page = await load();
+  await visit('ada', 'diary');
+  page.back();
+  await page.store.set('draft', 1);
+  await page.store.flush();
+  expect(page.store.keys().sort()).toEqual(['diary', 'draft']);
+});
+
+test("a guest's cached page gets no data of a later user", async () => {
+  const { load, visit } = await browser();
+  const page = await load();
+  await page.logIn('guest');
+  await visit('ada', 'diary');
+  page.reread();
+  await page.store.set('cart', 1);
+  expect(page.store.keys()).toEqual(['cart']);
+  await page.close();
+  expect([await visit('guest'), await visit('ada')]).toEqual([['cart'], ['cart', 'diary']]);
+});
+
+test('a cached page saves its whole copy if that is gone', async () => {
+  const { load, visit } = await browser();
+  await visit('ada');
+  const page = await load();
+  await page.logIn('guest');
+  await page.store.set('cart', 1);
+  await page.store.flush();
+  await visit('ben');
+  page.reread();
+  await page.store.set('note', 1);
+  await page.close();
+  expect(await visit('guest')).toEqual(['cart', 'note']);
+});
+
+test('offline writes sync after a visit as a guest', async () => {
+  const { h, load, visit, phoneOf } = await browser();
+  await visit('ada');
+  const [ada, stranger] = [await phoneOf('ada'), await phoneOf('guest')];
+  const page = await load();
+  await page.store.set('draft', 1);
+  await page.logIn('guest');
+  await page.logIn('ada');
+  await h.clock.advance(5000);
+  expect([ada.keys(), stranger.keys()]).toEqual([['draft'], []]);
 });
 
 test('too many users delete the oldest copy but the first', async () => {
