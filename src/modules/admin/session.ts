@@ -186,7 +186,7 @@ export function withoutRestarted(unanswered: readonly Unanswered[], responders: 
 }
 
 /** The route to a member through another one. */
-export function relay(through: Route, { id }: Pick<MemberRef, 'id'>): Route {
+function relay(through: Route, { id }: Pick<MemberRef, 'id'>): Route {
   /** The relaying member must time out first, so that its error arrives. */
   const SLACK_MS = 1000;
   return (call, timeoutMs) => through({ op: 'relay', args: { to: id, call, timeoutMs } }, timeoutMs + SLACK_MS);
