@@ -5,6 +5,7 @@ import { connect, defineMessage, defineRequest } from '../../../src/client/index
 import { createCluster } from '../../../src/index.browser.js';
 import { createChannels } from '../../../src/modules/channel/index.js';
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
+import { FakeOrigin } from '../../support/fake-tabs.js';
 import { endAll, Program } from '../../support/io/program.js';
 import { createProject, type Project } from './project.js';
 
@@ -19,13 +20,20 @@ beforeAll(async () => {
 afterEach(endAll);
 afterAll(() => project?.remove());
 
-async function visit(kind: string, host: string, cookie: string) {
+async function startHost(file: string) {
+  const server = new Program(process.execPath, ['host.js', file], { SESSION_SECRET: 's'.repeat(32) }, project.folder);
+  return `127.0.0.1:${await server.prints(/listening on (\d+)/)}`;
+}
+
+async function visit(kind: string, host: string, cookie: string, tab?: { origin: FakeOrigin; ticket: string }) {
   class WithCookie extends WebSocket {
     constructor(url: string, protocols?: string[]) {
       super(url, protocols, { headers: { cookie } });
     }
   }
-  const options = { gateways: `ws://${host}/gossip`, WebSocket: WithCookie as never };
+  const own = { WebSocket: WithCookie as never };
+  const shared = tab && { WebSocket: tab.origin.tab(own).WebSocket, ticket: () => tab.ticket };
+  const options = { gateways: `ws://${host}/gossip`, ...(shared ?? own) };
   if (kind === 'client') {
     const client = connect({ ...options, logger: {} });
     onTestFinished(() => client.close());
@@ -40,8 +48,7 @@ async function visit(kind: string, host: string, cookie: string) {
 }
 
 test.each(['jwt-login.mjs', 'express-login.mjs'])('%s verifies users, names and roles', async (file) => {
-  const server = new Program(process.execPath, ['host.js', file], { SESSION_SECRET: 's'.repeat(32) }, project.folder);
-  const host = `127.0.0.1:${await server.prints(/listening on (\d+)/)}`;
+  const host = await startHost(file);
   const cookieOf = async (path: string) =>
     (await fetch(`http://${host}${path}`, { method: 'POST' })).headers.get('set-cookie')?.split(';')[0] ?? '';
   const moderator = await cookieOf('/login?id=1&name=Ada&role=moderator');
@@ -60,5 +67,22 @@ test.each(['jwt-login.mjs', 'express-login.mjs'])('%s verifies users, names and 
     await expect(ben.setTopic('mine')).rejects.toMatchObject({ code: 'forbidden' });
     await ada.setTopic(kind);
     expect(await new Promise((resolve) => ben.lobby.on('state', resolve))).toEqual(new Map([['topic', kind]]));
+  }
+});
+
+test('ticket-login.mjs verifies each tab of a shared socket', async () => {
+  const [host, cookieHost] = await Promise.all([startHost('ticket-login.mjs'), startHost('jwt-login.mjs')]);
+  const ticketOf = async (query: string) => (await fetch(`http://${host}/ticket?${query}`, { method: 'POST' })).text();
+  const origin = new FakeOrigin();
+  onTestFinished(() => origin.close());
+
+  for (const kind of ['client', 'leaf']) {
+    const open = (ticket: string) => visit(kind, host, 'other=1', { origin, ticket });
+    const moderator = await ticketOf('id=1&name=Ada&role=moderator');
+    const [ada, ben] = [await open(moderator), await open(await ticketOf('id=2&name=Ben&role=reader'))];
+    await ada.setTopic(kind);
+    await expect(ben.setTopic('mine')).rejects.toMatchObject({ code: 'forbidden' });
+    for (const ticket of ['', `${moderator}x`]) await expect(open(ticket)).rejects.toThrow('please log in');
+    await expect(visit(kind, cookieHost, `token=${moderator}`)).rejects.toThrow('please log in');
   }
 });

@@ -4,13 +4,14 @@ import { createServer } from 'node:http';
 import express from 'express';
 import { startRooms } from './rooms.mjs';
 
-const { authorize, logIn, sessions } = await import(`./${process.argv[2]}`);
+const { authorize, createTicket, logIn, sessions } = await import(`./${process.argv[2]}`);
 const app = express();
 if (sessions) app.use(sessions);
 app.post('/login', async (request, response) => {
   await logIn(sessions ? request : response, request.query);
   response.end();
 });
+app.post('/ticket', async (request, response) => response.end(await createTicket(request.query)));
 app.post('/cart', (request, response) => {
   if (sessions) request.session.cart = ['tea'];
   response.end();
