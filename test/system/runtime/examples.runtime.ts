@@ -153,7 +153,10 @@ test('the documented Durable Object serves members and clients', async () => {
   await vi.waitFor(() => node.join(`ws://127.0.0.1:${port}/member`), { timeout: 15_000, interval: 200 });
   expect(node.members({ state: 'alive' }).map(({ address }) => address)).toContain(`ws://127.0.0.1:${port}/member`);
   await expectLobby(node, port);
-  await expect(attach(`ws://127.0.0.1:${port}/gossip`, 'wrong')).rejects.toMatchObject({ code: 'ERR_JOIN_REJECTED' });
+  const stranger = connect({ gateways: [`ws://127.0.0.1:${port}/gossip`], ticket: 'wrong' });
+  after(() => stranger.close());
+  await expect(stranger.whenReady()).rejects.toMatchObject({ code: 'ERR_REFUSED' });
+  await expect(attach(`ws://127.0.0.1:${port}/gossip`, SECRETS.TICKET)).rejects.toThrow('admits only clients');
 });
 
 test('the edge object joins over WebSocket and admits pages', async () => {
