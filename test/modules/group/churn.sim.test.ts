@@ -82,7 +82,7 @@ class Played {
   readonly closed = new AbortController().signal;
   /** The parts that a module host uses. */
   readonly shell = {
-    options: { clock: plainClock() },
+    options: { clock: plainClock(), transport: {} },
     core: {},
     closed: this.closed,
     extend: () => {},

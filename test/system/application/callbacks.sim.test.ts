@@ -70,7 +70,7 @@ for (const callback of ['authorize', 'authorizeChannel', 'onPublish']) {
       const gateway: GatewayInput = {
         authorize: ({ ticket }) => call('authorize', ticket).then(() => ({ user: ticket })),
         authorizeChannel: ({ user }) => call('authorizeChannel', user).then(() => true),
-        onPublish: ({ from }) => call('onPublish', from.user),
+        onPublish: ({ from }) => call('onPublish', from.user).then(() => {}),
       };
       const faults = async (app: Application) => {
         const browsers = [...app.browsers, ...app.leaves];
