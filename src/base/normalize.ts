@@ -3,6 +3,7 @@
  * is the same at the member that writes it and at those that receive it.
  */
 import { GossipError } from './errors.js';
+import { applyToJson, classOf, isBytes } from './values.js';
 
 /** Options of {@link normalizeValue}. */
 export interface NormalizeOptions {
@@ -27,8 +28,8 @@ const MEMORY = {
 const RECORD_KEYS_MAX = 16;
 
 /**
- * Returns a deep copy of a value as other members will decode it. Properties that are `undefined` are omitted, `-0`
- * becomes `0`, and a bigint becomes a number where that is exact.
+ * Returns a deep copy of a value as other members will decode it. `toJSON()` is called, properties that are `undefined`
+ * are omitted, `-0` becomes `0`, and a bigint becomes a number where that is exact.
  * @throws GossipError `ERR_CODEC` if not every codec can encode it (a function, a cycle, NaN).
  */
 export function normalizeValue(value: unknown, options: NormalizeOptions): unknown {
@@ -67,12 +68,12 @@ export function normalizeValue(value: unknown, options: NormalizeOptions): unkno
       measure(1, MEMORY.slot);
       return null;
     }
-    if (one instanceof Uint8Array) {
+    if (isBytes(one)) {
       measure(5 + one.length, MEMORY.bytes + one.length);
       // Not `slice`, which does not copy a Node `Buffer`.
       return new Uint8Array(one);
     }
-    const name = Object.prototype.toString.call(one).slice(8, -1);
+    const name = classOf(one);
     if (name === 'Date') {
       measure(15, MEMORY.date);
       const at = new Date(Number(one));
@@ -91,8 +92,11 @@ export function normalizeValue(value: unknown, options: NormalizeOptions): unkno
     if (levels === 0) throw refuse(`more than ${depthMax} levels of nesting`);
     measure(5, isList ? MEMORY.array : MEMORY.object);
     // Not `map`, which skips holes and so would not measure them. `slice` drops the spare capacity.
-    if (isList) return Array.from(one, (item) => copy(item, levels - 1)).slice();
-    const entries = Object.entries(one).filter(([, item]) => item !== undefined);
+    if (isList) return Array.from(one, (item, at) => copy(applyToJson(item, at), levels - 1)).slice();
+    const entries = Object.entries(one).filter((entry) => {
+      entry[1] = applyToJson(entry[1], entry[0]);
+      return entry[1] !== undefined;
+    });
     // Records share their property names. A larger object is a dictionary, which has its own.
     const keyOverhead = entries.length <= RECORD_KEYS_MAX ? MEMORY.key : MEMORY.dictionaryKey;
     return Object.fromEntries(
@@ -102,7 +106,7 @@ export function normalizeValue(value: unknown, options: NormalizeOptions): unkno
       }),
     );
   };
-  return copy(value, depthMax);
+  return copy(applyToJson(value), depthMax);
 }
 
 function refuse(what: string): GossipError {

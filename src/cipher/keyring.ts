@@ -1,5 +1,7 @@
 /** The keyring of the built-in ciphers. The first key encrypts, all keys decrypt, and keys can change at run time. */
+
 import { GossipError } from '../base/errors.js';
+import { isBytes } from '../base/values.js';
 import type { Keyring } from './cipher.js';
 
 /** A key with its prepared form, which is cached so that it is not computed for each packet. */
@@ -45,7 +47,7 @@ export function createKeyring<T>(keys: readonly Uint8Array[], options: KeyringOp
     throw new GossipError('ERR_KEY', `${options.cipher}: ${text}`);
   };
   const entryOf = (key: Uint8Array): RingEntry<T> => {
-    if (!(key instanceof Uint8Array && options.keyBytes.includes(key.length))) {
+    if (!(isBytes(key) && options.keyBytes.includes(key.length))) {
       fail(`keys must be an array of Uint8Arrays of ${options.keyBytes.join(' or ')} bytes each`);
     }
     const text = key.join();

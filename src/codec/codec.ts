@@ -8,7 +8,8 @@
  *
  * Supported values are the JSON types plus `bigint`, `Uint8Array` and `Date`. An integer within
  * ±(2^53 − 1) decodes as a `number`, a larger one as a `bigint`. Object properties that are
- * `undefined` are omitted.
+ * `undefined` are omitted. Any other object with a `toJSON()` method must be encoded as its result, as
+ * by `JSON.stringify`, because models hide their secrets that way.
  */
 export interface Codec {
   /**

@@ -5,6 +5,7 @@
  */
 import { Encoder, ExtData } from '@msgpack/msgpack';
 import { isWellFormed } from '../base/normalize.js';
+import { applyToJson } from '../base/values.js';
 import { budgetFor } from './budget.js';
 import { decodeSmall } from './msgpack-small.js';
 import { encodeTime, type FineDate, TIME } from './time.js';
@@ -74,7 +75,7 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
     let bytes: Uint8Array;
     isEncoding = true;
     try {
-      bytes = encoder.encodeSharedRef(value);
+      bytes = encoder.encodeSharedRef(applyToJson(value));
     } catch {
       skip = SKIPPED;
       // Its buffer may have grown before the unusual value was reached.
@@ -107,7 +108,8 @@ interface EncoderParts {
 
 /**
  * Replaces the library's method for every value that is not a string, number, boolean or nil. The library takes any
- * object for a map, and does not notice when a getter changes the number of items after the head has been written.
+ * object for a map, and does not notice when a getter or `toJSON()` changes the number of items after the head has been
+ * written.
  */
 function encodeObject(this: EncoderParts, value: unknown, depth: number): void {
   let left = 0;
@@ -115,8 +117,8 @@ function encodeObject(this: EncoderParts, value: unknown, depth: number): void {
     left = value.length;
     if (left < 16) this.writeU8(0x90 + left);
     else writeLongHead(this, 0xdc, left);
-    for (const item of value) {
-      this.doEncode(item, depth + 1);
+    for (let i = 0; i < value.length; i++) {
+      this.doEncode(applyToJson(value[i], i), depth + 1);
       left--;
     }
   } else {
@@ -134,7 +136,7 @@ function encodeObject(this: EncoderParts, value: unknown, depth: number): void {
       else writeLongHead(this, 0xde, left);
       for (let i = 0; i < keys.length; i++) {
         const key = keys[i] as string;
-        const item = map[key];
+        const item = applyToJson(map[key], key);
         if (item === undefined) continue;
         this.encodeString(key);
         this.doEncode(item, depth + 1);

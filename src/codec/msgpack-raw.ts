@@ -5,12 +5,13 @@
 
 import { attempt } from '../base/errors.js';
 import { isWellFormed } from '../base/normalize.js';
+import { applyToJson, isBytes } from '../base/values.js';
 import type { Codec } from './codec.js';
 import { createMsgpackDecode } from './msgpack-decode.js';
 import { decodeTime, encodeTime, type FineDate } from './time.js';
 import {
   type CodecOptions,
-  keysOf,
+  entriesOf,
   kindOf,
   readLimits,
   refuse,
@@ -47,7 +48,7 @@ export function msgpackRaw(options: CodecOptions = {}): Codec {
     encode: (value) =>
       attempt(name, 'ERR_CODEC', () => {
         const writer = new Writer(limits.depthMax);
-        writer.value(value, 0);
+        writer.value(applyToJson(value), 0);
         return writer.result();
       }),
     decode: createMsgpackDecode(name, limits, textOf),
@@ -79,7 +80,7 @@ function textOf(bytes: Uint8Array): string | undefined {
  */
 export function timeOfRaw(value: unknown): Date | undefined {
   const bytes = typeof value === 'string' ? new TextEncoder().encode(value) : value;
-  if (!(bytes instanceof Uint8Array && [4, 8, 12].includes(bytes.length))) return undefined;
+  if (!(isBytes(bytes) && [4, 8, 12].includes(bytes.length))) return undefined;
   const time = decodeTime(bytes);
   // Twelve bytes may name a year that no `Date` has.
   return Number.isNaN(time.getTime()) ? undefined : time;
@@ -138,17 +139,17 @@ class Writer {
   #list(list: readonly unknown[], depth: number): void {
     if (depth === this.#depthMax) throw tooDeep(this.#depthMax);
     this.#size(list.length, 0x90, 16, 0xdc);
-    for (let i = 0; i < list.length; i++) this.value(list[i], depth + 1);
+    for (let i = 0; i < list.length; i++) this.value(applyToJson(list[i], i), depth + 1);
   }
 
   /** Keys sorted, as hashicorp's encoder writes those of structs. */
   #map(map: Readonly<Record<string, unknown>>, depth: number): void {
     if (depth === this.#depthMax) throw tooDeep(this.#depthMax);
-    const keys = keysOf(map).sort();
-    this.#size(keys.length, 0x80, 16, 0xde);
-    for (const key of keys) {
+    const entries = entriesOf(map).sort((a, b) => (a[0] < b[0] ? -1 : 1));
+    this.#size(entries.length, 0x80, 16, 0xde);
+    for (const [key, item] of entries) {
       this.#string(key);
-      this.value(map[key], depth + 1);
+      this.value(item, depth + 1);
     }
   }
 

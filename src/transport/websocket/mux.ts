@@ -2,11 +2,13 @@
  * Multiplexes many sockets over one WebSocket. Each message begins with a socket number and a kind. The dialling end
  * opens sockets, and the accepting end gets an ordinary-looking socket for each.
  */
+
 import type { Clock } from '../../base/clock.js';
 import type { ConnectionCounter } from '../../base/core-metrics.js';
 import { errorMessage } from '../../base/errors.js';
 import { inBackground, PLATFORM_CLOCK } from '../../base/io-clock.js';
 import type { Limits } from '../../base/limits.js';
+import { isArrayBuffer } from '../../base/values.js';
 import { BufferedFrames } from './buffered-frames.js';
 import { CLOSE, closeSocket, type WebSocketLike } from './connection.js';
 import { closePayload, GOING_AWAY, KIND, MuxSocket, type Post } from './mux-socket.js';
@@ -155,7 +157,7 @@ export function createMux(socket: WebSocketLike, options: MuxOptions): Mux {
 
   const onMessage = (data: unknown): void => {
     if (ended) return;
-    const frame = data instanceof ArrayBuffer ? decode(new Uint8Array(data)) : undefined;
+    const frame = isArrayBuffer(data) ? decode(new Uint8Array(data)) : undefined;
     if (!frame) {
       refuse('badFrames', CLOSE.protocol, 'the message has no valid channel header');
       return;

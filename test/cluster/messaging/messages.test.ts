@@ -111,7 +111,7 @@ describe('broadcast', () => {
     };
     const decode = (bytes: Uint8Array) => {
       const text = new TextDecoder().decode(bytes);
-      if (text === '"poison"') throw new TypeError('cannot read this');
+      if (text.includes('poison')) throw new TypeError('cannot read this');
       return JSON.parse(text);
     };
     const [h, a, b] = await pair({ codec: { name: 'mine', encode, decode } });
@@ -119,7 +119,7 @@ describe('broadcast', () => {
     const ask = defineRequest<unknown, unknown>(201);
     const refused = code('ERR_CODEC', 'mine: what is this');
     expect(() => a.broadcast(any, 'bad')).toThrow(refused);
-    expect(() => a.setMetadata({ toJSON: () => 'poison' })).toThrow(code('ERR_CODEC'));
+    expect(() => a.setMetadata({ one: 'poison' })).toThrow(code('ERR_CODEC'));
     const heard = heardBy(b);
     a.broadcast(any, 'poison');
     a.broadcast(any, 'good');
