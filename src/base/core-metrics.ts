@@ -98,7 +98,7 @@ export const CORE_METRICS = {
   handlersFailed: count('error', 'Application handlers that threw or rejected'),
   effectsFailed: count('error', 'Unexpected internal errors; see the log'),
   assertionsFailed: count('error', 'Failed internal consistency checks; each is a bug in isogossip, see the log'),
-  eventsDropped: count('event', 'Events lost because events() was read too slowly'),
+  eventsDropped: count('event', 'Obsolete events skipped because events() was read too slowly'),
 
   adminRequests: count('request', 'Admin requests served, such as those of isogossip status'),
   adminRequestsRefused: count('request', 'Admin requests that had the wrong key, or were malformed or replayed'),

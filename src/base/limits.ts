@@ -31,8 +31,8 @@ export interface Limits {
   pendingRequestsMax: number;
   /**
    * Requests that the application's handlers process at the same time (up to 256 MiB in all). It
-   * also limits the messages that wait for the schema of one handler (up to 64 MiB). Default:
-   * 1,000.
+   * also limits the broadcasts that the schema of one handler checks at the same time; up to 64 MiB
+   * wait for their turn. Default: 1,000.
    */
   incomingRequestsMax: number;
   /** The encoded size of one member's metadata. Default: 64 KiB. */
@@ -59,7 +59,7 @@ export interface Limits {
    * 1,024 file descriptors.
    */
   connectionsMax: number;
-  /** Events that an `events()` iterator may fall behind before its oldest are dropped. Default: 10,000. */
+  /** Events that an `events()` iterator may fall behind before it skips obsolete ones. Default: 10,000. */
   eventQueueMax: number;
 }
 

@@ -1,4 +1,4 @@
-/** Event delivery: handlers by name or message type, and async iterators with bounded memory. */
+/** Event delivery to handlers, by name or message type. */
 
 import { isolate } from './async-context.js';
 import type { RunningHandlers } from './running-handlers.js';
@@ -80,78 +80,5 @@ export class Subscribers {
         this.owner.failed(error, key, index);
       }
     });
-  }
-}
-
-/** The most bytes that an iterator may fall behind. */
-const QUEUE_BYTES_MAX = 16 * 1024 * 1024;
-
-/**
- * A queue that can be iterated while it is filled. Beyond `max` items or 16 MiB, the oldest items are dropped and
- * reported.
- */
-export class AsyncQueue<T> implements AsyncIterableIterator<T> {
-  #items: { readonly item: T; readonly bytes: number }[] = [];
-  #bytes = 0;
-  #waiting: ((result: IteratorResult<T>) => void)[] = [];
-  #ended = false;
-
-  constructor(
-    private readonly max: number,
-    private readonly dropped: () => void,
-    private readonly onEnd: (queue: AsyncQueue<T>) => void,
-  ) {}
-
-  /** @param bytes - the size of the item's data, where that varies. */
-  push(item: T, bytes = 0): void {
-    if (this.#ended) return;
-    this.#items.push({ item, bytes });
-    this.#bytes += bytes;
-    this.#serve();
-    while (this.#items.length > this.max || (this.#bytes > QUEUE_BYTES_MAX && this.#items.length > 1)) {
-      this.#shift();
-      this.dropped();
-    }
-  }
-
-  #shift(): T | undefined {
-    const first = this.#items.shift();
-    this.#bytes -= first?.bytes ?? 0;
-    return first?.item;
-  }
-
-  /** Ends the queue. Queued items can still be read. */
-  end(): void {
-    if (this.#ended) return;
-    this.#ended = true;
-    this.#serve();
-    this.onEnd(this);
-  }
-
-  next(): Promise<IteratorResult<T>> {
-    return new Promise((resolve) => {
-      this.#waiting.push(resolve);
-      this.#serve();
-    });
-  }
-
-  /** Passes queued items to the waiting readers, in order. */
-  #serve(): void {
-    const items = this.#items;
-    while (this.#waiting.length > 0 && (this.#ended || items.length > 0)) {
-      const done = items.length === 0;
-      this.#waiting.shift()?.({ done, value: this.#shift() } as IteratorResult<T>);
-    }
-  }
-
-  return(): Promise<IteratorResult<T>> {
-    this.#items = [];
-    this.#bytes = 0;
-    this.end();
-    return this.next();
-  }
-
-  [Symbol.asyncIterator](): this {
-    return this;
   }
 }

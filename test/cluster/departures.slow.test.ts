@@ -1,5 +1,6 @@
 /** A member's broadcasts outlive it: the real `leave()`, on a tree that has been pruned. */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { NOBODY } from '../../src/base/member-id.js';
 import { type Cluster, defineMessage } from '../../src/index.js';
 import { createRing } from '../../src/modules/ring/index.js';
 import { Plumtree } from '../../src/protocol/broadcast/plumtree.js';
@@ -118,13 +119,34 @@ test.each([
   [0, 25_000, 1000],
   [0, 100, 200],
   [20_000, 25_000, 0],
-])('leave() warns after %i ms of partition, with timeout %i', async (cutMs, timeoutMs, limitMs) => {
+  [20_000, 0, 0],
+])('leave() reports a loss after %i ms of partition, with timeout %i', async (cutMs, timeoutMs, limitMs) => {
   const { h, members, deaf, warnings } = await oldCluster(2);
   for (const { address } of members) deaf.add(address);
   await h.clock.advance(cutMs);
   await members[0].broadcast(note, 'last');
+  const lost = vi.fn();
+  members[0].on('lost', lost);
   await h.within(members[0].leave({ timeoutMs }), limitMs);
   expect(warnings()).toBe(1);
+  expect(lost.mock.calls).toMatchObject([[{ id: NOBODY, member: undefined, messages: 1 }]]);
+});
+
+test.each([
+  ['counts', false, [3]],
+  ['has returned and ignores', true, []],
+])('a cut-off leaver %s broadcasts that its cache has dropped', async (_, returns, expected) => {
+  const { h, members, deaf } = await oldCluster(2);
+  const [a] = members;
+  const lost: number[] = [];
+  a.on('lost', ({ messages }) => lost.push(messages));
+  for (const { address } of members) deaf.add(address);
+  await Promise.all(['a', 'b', 'c'].map((text) => a.broadcast(note, text)));
+  await h.clock.advance(100_000);
+  if (returns) deaf.clear();
+  await h.clock.advance(60_000);
+  await h.within(a.leave(), 1000);
+  expect(lost).toEqual(expected);
 });
 
 test('leave() repeats a push that was lost', async () => {

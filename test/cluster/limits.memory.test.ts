@@ -21,7 +21,7 @@ test.each([
 
 test.each([
   ['large', 150, MIB, 80],
-  ['small', 20_000, 1, 16],
+  ['small', 50_000, 1, 80],
 ])('%s messages that wait for a schema are bounded', async (_, count, bytes, mibMax) => {
   const [, a, b] = await pair();
   const waiting: unknown[] = [];
@@ -35,7 +35,8 @@ test.each([
   for (let n = 0; n < count; n++) await a.send(b.id, note, new Uint8Array(bytes), { reliable: false });
   await settled();
   expect(retainedBytes() - before).toBeLessThan(mibMax * MIB);
-  expect(b.stats().messagesOverLimit).toBe(count - waiting.length);
+  expect(waiting.length).toBeLessThanOrEqual(1000);
+  expect(b.stats().messagesOverLimit).toBeGreaterThan(count / 4);
 });
 
 test('open requests do not keep their encoded payloads', async () => {

@@ -3,6 +3,7 @@
 import { sleep } from '../../base/deadline.js';
 import { type GossipError, toGossipError } from '../../base/errors.js';
 import { unlessFrozen } from '../../base/frozen-timers.js';
+import { NOBODY } from '../../base/member-id.js';
 import { afterTurn } from '../../base/turns.js';
 import { APPLICATION_LANE } from '../../protocol/delivery/lanes.js';
 import type { LeafEffect, NetworkEffect } from '../../protocol/effect.js';
@@ -61,6 +62,8 @@ export function networkOf(shell: Shell): Extension {
       const member = shell.member(id);
       subscribers.call('stream-reset', { id, direction: 'to', lane });
       if (lane === APPLICATION_LANE) subscribers.call('lost', { id, member, messages: refs.length, reason });
+    } else if (effect.type === 'broadcasts-lost') {
+      subscribers.call('lost', { id: NOBODY, member: undefined, messages: effect.messages, reason: effect.reason });
     } else if (effect.type === 'stream-gap') {
       subscribers.call('stream-reset', { id: effect.id, direction: 'from', lane: effect.lane });
     } else if (effect.type === 'turn') {

@@ -53,12 +53,13 @@ describe('with an asynchronous schema', () => {
 
   test('a hanging validation blocks later messages for requestTimeoutMs', async () => {
     const { harness, b, heard, answer, say } = await talking({ requestTimeoutMs: 3000 });
+    b.on('gap', () => heard.push('gap'));
     await say(1, 2);
     answer(2);
     await harness.clock.advance(2900);
     expect(heard).toEqual([]);
     await harness.clock.advance(200);
-    expect(heard).toEqual(['checked 2']);
+    expect(heard).toEqual(['checked 2', 'gap']);
     expect(b.stats().messagesInvalid).toBe(1);
   });
 
@@ -77,18 +78,41 @@ describe('with an asynchronous schema', () => {
     expect(heard).toEqual([]);
   });
 
-  test('the number of messages awaiting validation is limited', async () => {
-    const { harness, b, heard, answer, say } = await talking({ limits: { incomingRequestsMax: 20 } });
+  test('broadcasts beyond the limit wait for their turn', async () => {
+    const { harness, heard, answer, open, say } = await talking({ limits: { incomingRequestsMax: 20 } });
     // A few at a time: the network has the same limit.
     for (let i = 0; i < 30; i += 10) await say(...Array.from({ length: 10 }, (_, at) => i + at));
-    expect(b.stats().messagesOverLimit).toBe(10);
-    for (let i = 0; i < 30; i++) answer(i);
+    for (let i = 0; i < 30; i++) {
+      expect(open.size).toBe(Math.min(20 + i, 30));
+      answer(i);
+      await harness.clock.advance(1);
+    }
+    expect(heard).toEqual(Array.from({ length: 30 }, (_, i) => `checked ${i}`));
+  });
+
+  test('a gap follows the broadcasts before a dropped one', async () => {
+    const [harness, a, b] = await pair();
+    const gates: (() => void)[] = [];
+    const validate = (value: unknown) => new Promise<{ value: unknown }>((done) => gates.push(() => done({ value })));
+    const heard: unknown[] = [];
+    const large = defineMessage<{ n: number }>(129, { '~standard': { version: 1, vendor: 'x', validate } } as never);
+    b.on(large, ({ data }) => heard.push(data.n));
+    b.on('gap', () => heard.push('gap'));
+    const say = async (n: number) => {
+      void a.broadcast(defineMessage(129), { n, filler: new Uint8Array(2 ** 21) });
+      await harness.clock.advance(100);
+    };
+    for (let n = 0; n < 34; n++) await say(n);
+    gates.shift()?.();
     await harness.clock.advance(10);
-    expect(heard).toHaveLength(20);
-    await say('again');
-    answer('again');
+    for (const n of [34, 35]) await say(n);
+    expect(heard).toEqual([0]);
+    for (const open of gates) open();
     await harness.clock.advance(10);
-    expect(heard.at(-1)).toBe('checked again');
+    expect(heard.filter((one) => one !== 'gap').slice(-3)).toEqual([30, 31, 34]);
+    expect(heard.at(-1)).toBe('gap');
+    expect(heard.indexOf('gap')).toBeGreaterThan(heard.indexOf(31));
+    expect(b.stats().messagesOverLimit).toBe(3);
   });
 
   test('a failing handler is reported like any other', async () => {

@@ -34,6 +34,7 @@ function triangle(lost: (from: number, to: number) => boolean = () => false) {
     const context = fakeContext([1, 2], {
       aheadMs: () => 0,
       broadcasts,
+      handOff: { expired() {} },
       oneHop,
       pings: { expectAck: () => 0, verify() {} },
     });
