@@ -24,9 +24,9 @@ async function browser(compacts = false) {
   const disk = { saved: [] as StoredChange[], isFull: false };
   const logger = recorder();
 
-  /** Loads a page, offline. */
-  async function load(options: StoreOptions = {}) {
-    let [user, isCached] = ['', false];
+  /** Loads a page, offline. @param user - the page is admitted as this one before it opens the store. */
+  async function load(options: StoreOptions = {}, user = '') {
+    let isCached = false;
     let snapshot: () => StoredChange;
     let owner: StoreOwner | undefined;
     const storage: StorePersistence = {
@@ -42,8 +42,9 @@ async function browser(compacts = false) {
       },
       close: async () => {},
     };
-    const gateways = new Map([[URL, undefined as unknown as Gateway]]);
+    const gateways = new Map([[URL, user ? gateway : (undefined as unknown as Gateway)]]);
     const leaf = await h.leaf(gateways, { logger }, async () => user);
+    if (user) await h.within(leaf.join(), 5000);
     const store = await createStore(leaf, { storage, ...options });
     return {
       store,
@@ -113,6 +114,13 @@ test.each([false, true])("offline writes stay in the last user's copy (own clock
   await page.close();
   await visit('ada');
   expect(ada.keys().sort()).toEqual(['diary', 'draft']);
+});
+
+test("a store opened after the admission has its user's copy", async () => {
+  const { load, visit } = await browser();
+  await visit('ben', 'list');
+  await visit('ada', 'diary');
+  expect((await load({}, 'ben')).store.keys()).toEqual(['list']);
 });
 
 test('an offline page has the copy of a user who wrote nothing', async () => {
