@@ -21,7 +21,8 @@ const REPLICA = `
   import { defineMessage } from 'isogossip';
   import { startServer } from 'isogossip/server';
 
-  const server = await startServer({ authorize: () => true, expose: [defineMessage('chat')], authorizeChannel: () => true });
+  const expose = [defineMessage('chat'), { leaves: 'none' }];
+  const server = await startServer({ authorize: () => true, expose, authorizeChannel: () => true });
   const http = createServer(({ headers }, response) => response.end(headers['x-forwarded-for']));
   server.attach(http);
   http.listen(Number(process.env.PORT), '127.0.0.1');
