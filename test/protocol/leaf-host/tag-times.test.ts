@@ -55,6 +55,16 @@ test.each([
   expect(ben.heard).toEqual(['after']);
 });
 
+test('a tab that moves hears no earlier broadcast of a server', async () => {
+  const { cluster, ben } = await start();
+  const say = (text: string) =>
+    Promise.all([cluster.members[1]?.broadcast(chat, text, { tag: 'blue' }), cluster.advance(500)]);
+  await say('before');
+  await ben.move('blue');
+  await say('after');
+  expect(ben.heard).toEqual(['after']);
+});
+
 test('another gateway withholds them too, and reports its doubt', async () => {
   const { ben, say } = await start();
   await say('before');
