@@ -18,7 +18,7 @@ async function start() {
   const gateway = await createGateway(web, {
     url: 'ws://localhost/',
     authorize: ({ ticket }) => (ticket === 'valid' ? { tags: ['tab'] } : 'please log in'),
-    expose: [{ leaves: true }, note, stock],
+    expose: [{ leaves: true }, { message: note, direct: true }, stock],
   });
   const open = async (ticket = () => 'valid') => {
     const tab = await cluster.addLeaf(gateway, { ticket, metadata, logger: QUIET });
@@ -73,4 +73,28 @@ test('only a tab with a gateway reports an empty group', async () => {
   ticket = 'expired';
   await outcome(tab.reconnect());
   expect(await outcome(group.request(stock, null))).toBe('ERR_REFUSED');
+});
+
+test('an offline tab’s broadcast resolves only once it is delivered', async () => {
+  const { cluster, other, open, outcome } = await start();
+  const tab = await open();
+  const group = createGroup(tab, { where: {} });
+  const heard: string[] = [];
+  other.on(note, ({ data }) => void heard.push(data));
+  cluster.partition(tab);
+  const sent = group.broadcast(note, 'late').then(() => 'resolved');
+  expect(await Promise.race([sent, cluster.advance(3000)])).toBeUndefined();
+  cluster.heal();
+  expect([await outcome(sent), heard]).toEqual(['resolved', ['late']]);
+});
+
+test('an offline tab’s broadcasts reject when they are lost', async () => {
+  const { cluster, open, outcome } = await start();
+  const tab = await open();
+  const group = createGroup(tab, { where: {} });
+  cluster.partition(tab);
+  const calls = Array.from({ length: 250 }, () => group.broadcast(note, 'lost').catch(({ code }) => code));
+  await cluster.advance(3000);
+  await outcome(tab.leave());
+  expect(new Set(await Promise.all(calls))).toEqual(new Set(['ERR_CLOSED', 'ERR_OVERLOADED']));
 });
