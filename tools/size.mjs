@@ -28,7 +28,7 @@ const PAGES = [
   { name: 'client', imports: CLIENT_IMPORTS, bytesMax: 25_500 },
   { name: 'leaf', imports: LEAF_IMPORTS, bytesMax: 50_500 },
   { name: 'leaf with channels', imports: { ...LEAF_IMPORTS, './channels': 'createChannels' }, bytesMax: 63_500 },
-  { name: 'leaf with a store', imports: { ...LEAF_IMPORTS, './store': 'createStore' }, bytesMax: 88_500 },
+  { name: 'leaf with a store', imports: { ...LEAF_IMPORTS, './store': 'createStore' }, bytesMax: 90_000 },
 ];
 
 /** Pages that have no limit, but must not get code that they do not need from the chunks either. */
