@@ -40,7 +40,7 @@ export class SeedCheck implements Extension, SeedVerdict {
     shell.closed.addEventListener('abort', () => this.#cancel?.());
   }
 
-  /** A seed that has had another key since this member started, and still runs. */
+  /** A seed that had another key when this member started, still runs, and has not been joined since. */
   get otherKey(): string | undefined {
     return this.#otherKeys.keys().next().value;
   }
@@ -118,7 +118,10 @@ export class SeedCheck implements Extension, SeedVerdict {
     if (this.shell.closed.aborted || this.#isAdmitted) return;
     const misses = this.#otherKeys.get(address);
     if (error?.code !== 'ERR_KEY') {
-      if (error && misses !== undefined && misses + 1 < MISSES_MAX) this.#otherKeys.set(address, misses + 1);
+      if (misses === undefined) return;
+      // After a change of keys, a seed responds before it is joined, and only the join brings its data.
+      const isAwaited = error ? misses + 1 < MISSES_MAX : this.#core.seeds.silent.includes(address);
+      if (isAwaited) this.#otherKeys.set(address, error ? misses + 1 : 0);
       else this.#otherKeys.delete(address);
       return;
     }

@@ -91,6 +91,25 @@ describe('a deploy with a wrong key', () => {
     await h.until(() => member.health().ready, 65_000);
   });
 
+  test('waits for the data once it gets the key', async () => {
+    const h = new Harness();
+    // Without seeds, it does not find the new replicas by itself.
+    await (await createStore(await h.member({ cipher: key(1) }))).set('order', 'paid');
+    await h.clock.advance(20_000);
+    const added = [];
+    for (const cipher of [key(2), key(2)]) {
+      const member = await h.member({ cipher, join });
+      added.push({ cipher, member, store: await createStore(member) });
+    }
+    // By then they rarely retry their seeds.
+    await h.clock.advance(70_000);
+    for (const { cipher } of added) cipher.keyring.replace?.([new Uint8Array(32).fill(1)]);
+    for (const { member, store } of added) {
+      await h.until(() => member.health().ready, 120_000);
+      expect(store.get('order')).toBe('paid');
+    }
+  });
+
   test('does not delay a later one with the right key', async () => {
     const { h, start } = await running();
     await start(2);
