@@ -130,6 +130,8 @@ test('deletions that a broken disk cannot take stay bounded', async () => {
       for (let i = 0; i < 1000; i++) a.delete(large(round * 1000 + i, 1000));
       await h.clock.advance(5000);
     }
+    // The calls themselves wait for their save, until their timeout.
+    await h.clock.advance(10_000);
   });
   expect(retained).toBeLessThan(8 * MIB);
 });
