@@ -93,13 +93,23 @@ export class WriteBarrier {
     });
   }
 
-  /** @returns whether all durable stores have read their logs within `ms`, and before `signal` aborted. */
-  async catchUp(ms: number, signal: AbortSignal): Promise<boolean> {
+  /**
+   * @param stalledMs - it gives up after a period of this length in which no store has finished.
+   * @returns whether all durable stores have read their logs within `timeoutMs`, and before `signal` aborted.
+   */
+  async catchUp(stalledMs: number, signal: AbortSignal, timeoutMs = Number.POSITIVE_INFINITY): Promise<boolean> {
     const over = new AbortController();
-    const work = Promise.all(Array.from(this.stores, ({ catchUp }) => catchUp?.(over.signal)));
-    const results = await sleep(this.clock, ms, { work, signals: [signal, this.member.closed] });
+    const signals = [signal, this.member.closed];
+    const isStopped = () => signals.some(({ aborted }) => aborted);
+    let finished = 0;
+    const work = Promise.all(Array.from(this.stores, ({ catchUp }) => catchUp?.(over.signal).then(() => finished++)));
+    let hasRead = false;
+    for (let before = -1, ms = timeoutMs; !hasRead && !isStopped() && finished > before && ms > 0; ms -= stalledMs) {
+      before = finished;
+      hasRead = (await sleep(this.clock, Math.min(ms, stalledMs), { work, signals })) !== undefined;
+    }
     over.abort();
-    return results !== undefined && !signal.aborted && !this.member.closed.aborted;
+    return hasRead && !isStopped();
   }
 
   /**

@@ -1,6 +1,7 @@
 /** What the next holder of a lock or leadership reads while all members keep running. */
 import { readFileSync } from 'node:fs';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { oneAtATime } from '../../src/backend/adapter.node.js';
 import { REAL_TIMERS } from '../../src/base/frozen-timers.js';
 import { PLATFORM_CLOCK } from '../../src/base/io-clock.js';
 import type { Cluster } from '../../src/index.js';
@@ -125,7 +126,12 @@ describe.each([false, true])('with durable: %s', (durable) => {
 test("the guide's example never repeats a number", async () => {
   const guide = readFileSync(new URL('../../docs/guide/locks.md', import.meta.url), 'utf8');
   const [, code] = /## Pass data to the next holder[\s\S]*?```ts\n([\s\S]*?)```/.exec(guide) ?? [];
-  const example = new Function('locks', 'store', 'console', `return (async () => {${code?.replaceAll('<number>', '')}})()`);
+  const example = new Function(
+    'locks',
+    'store',
+    'console',
+    `return (async () => {${code?.replaceAll('<number>', '')}})()`,
+  );
   const { locks, stores } = await withLocks(false);
   const log = vi.fn();
   await done(Promise.all([0, 1, 2, 0, 1, 2].map((index) => example(locks[index], stores[index], { log }))));
@@ -233,4 +239,44 @@ test('a slow write succeeds beside a release or resignation', async () => {
   await expect(done(Promise.all([own.set('slow', 1), lock.release()]))).resolves.toBeDefined();
   world.backend.stalledUntilMs = Date.now() + 500;
   await expect(done(Promise.all([own.set('slow', 2), pause(10).then(() => leader.resign())]))).resolves.toBeDefined();
+});
+
+test('a write that is saved in time may get its acks later', async () => {
+  const { locks, stores, apart } = await withLocks(true);
+  const stop = new AbortController();
+  void locks[0].withLock('x', () => pause(200), { signal: stop.signal });
+  await pass(100);
+  apart.add('m2');
+  const write = stores[0].set('acked', 1, { acks: 2 });
+  stop.abort();
+  await pass(1500);
+  apart.clear();
+  await expect(done(write)).resolves.toBeUndefined();
+});
+
+test('a lock that becomes free just in time is granted', async () => {
+  const member = await done(world.start({ latencyMs: 50 }));
+  await done(createStore(member, { durable: true }));
+  const locks = await done(createLocks(member, { voters: [member.address], leaseMs: 500 }));
+  const first = await done(locks.acquire('x'));
+  const next = locks.withLock('x', () => 'ran', { timeoutMs: 500 });
+  setTimeout(() => first.release(), 450);
+  expect(await done(next)).toBe('ran');
+});
+
+test('locks work beside many stores on a serial connection', async () => {
+  const backend = world.backend.client(50);
+  const connect: typeof backend.connect = async (options) => {
+    const database = await backend.connect(options);
+    const inOrder = oneAtATime();
+    return { ...database, readLog: (name, after) => inOrder(() => database.readLog(name, after)) };
+  };
+  vi.spyOn(world.backend, 'client').mockReturnValueOnce({ ...backend, connect });
+  const member = await done(world.start());
+  // Reading them takes longer than a session, and than the timeout of one call.
+  for (let store = 0; store < 60; store++) await done(createStore(member, { name: `s${store}`, durable: true }));
+  const locks = await done(createLocks(member, { sessionTtlMs: 3000 }));
+  const names = ['x', 'y', 'z'];
+  expect(await done(Promise.all(names.map((name) => locks.withLock(name, () => name))))).toEqual(names);
+  expect(world.errors).toEqual([]);
 });

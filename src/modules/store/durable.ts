@@ -48,6 +48,8 @@ export class DurableLog {
   #savesAll = false;
   #readAtMs = Number.NEGATIVE_INFINITY;
   #reading: Promise<void> | undefined;
+  /** The read that waits for its turn. All locks that are granted meanwhile share it. */
+  #nextCatchUp: Promise<void> | undefined;
   #compactAtMs = 0;
   #hadRoom = true;
   #hasRoundFailed = false;
@@ -152,7 +154,11 @@ export class DurableLog {
   async catchUp(signal: AbortSignal): Promise<void> {
     while (!signal.aborted && !this.#isClosed) {
       try {
-        return await this.#read();
+        this.#nextCatchUp ??= this.upkeep.read(async () => {
+          this.#nextCatchUp = undefined;
+          if (!this.#isClosed) await this.#read();
+        });
+        return await this.#nextCatchUp;
       } catch {
         // The connection or the next round reports the cause.
         await sleep(this.host.clock, RETRY_MS, { signals: [signal, this.#closed.signal] });

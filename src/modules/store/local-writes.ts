@@ -47,9 +47,13 @@ export class LocalWrites {
       throw error;
     }
     const isLate = this.saving.log && this.store.host.writeBarrier.beginWrite();
+    // Acks may come long after the save. A write in a watcher reaches the place only when the watcher has returned.
+    const wasLate = Promise.resolve()
+      .then(() => this.saving.saved(untilMs))
+      .then(isLate);
+    wasLate.catch(() => {});
     const saved = settled.then(async () => {
-      await this.saving.saved(untilMs);
-      if (!isLate?.()) return;
+      if (!(await wasLate)) return;
       const why = 'the write was saved after this member had lost a lock or leadership';
       throw new GossipError('ERR_LOCK_LOST', `${why}, so the next holder may not have read it`);
     });

@@ -12,6 +12,8 @@ const POLLS_AT_ONCE = 7;
 const ERASURES_PER_S = 0.5;
 /** Source: guess; where the backend relays messages, each sync takes calls at both members. */
 const SYNCS_PER_S = 1;
+/** Postgres runs one call at a time, and the wait counts toward each call's timeout. Source: guess, 1 s at 125 ms. */
+const READS_AT_ONCE = 8;
 
 export class Upkeep {
   readonly #polls = new TokenBucket(POLLS_PER_S, POLLS_AT_ONCE);
@@ -20,6 +22,8 @@ export class Upkeep {
   /** The idle stores, in the order of their turns. */
   readonly #waiting = new Set<() => void>();
   #cancel: (() => void) | undefined;
+  /** The ends of the latest reads for locks. */
+  readonly #reads: Promise<unknown>[] = [];
 
   constructor(private readonly clock: Clock) {}
 
@@ -34,6 +38,13 @@ export class Upkeep {
     return () => {
       if (this.#waiting.delete(poll) && this.#waiting.size === 0) this.#cancel?.();
     };
+  }
+
+  /** Runs a read for a lock or leadership in its turn, and never synchronously. */
+  read(read: () => Promise<void>): Promise<void> {
+    const result = Promise.resolve(this.#reads.length >= READS_AT_ONCE && this.#reads.shift()).then(read);
+    this.#reads.push(result.catch(() => {}));
+    return result;
   }
 
   /** Whether a compaction that only erases old values may start now. If so, it is counted. */
