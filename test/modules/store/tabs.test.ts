@@ -1,5 +1,5 @@
 /** Stores in tabs: a gateway that lets them only read, whose acks count, and slow links. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { createGateway, type Gateway, type GatewayOptions } from '../../../src/gateway/gateway.js';
 import type { StoredChange } from '../../../src/modules/store/persistence.js';
 import { createStore, type StoreOptions } from '../../../src/modules/store/store.js';
@@ -110,6 +110,25 @@ describe('a read-only store', () => {
     await other.h.within(leaf.leave(), 10_000);
     const { tab } = await shop();
     expect((await tab({ storage })).store.keys().sort()).toEqual(['apple', 'pear']);
+  });
+
+  test('is not read-only because another tab says so', async () => {
+    const { h, tab, logger } = await world(true);
+    const [{ leaf, store }, other] = [await tab(), await tab()];
+    await store.set('draft', 1);
+    const request = leaf.request.bind(leaf);
+    let claims = 0;
+    vi.spyOn(leaf, 'request').mockImplementation(async (...call) => {
+      const response = await request(...call);
+      if (call[0] !== other.leaf.id) return response;
+      claims++;
+      return { ...(response as object), e: [], ro: 1 };
+    });
+    await h.until(() => claims > 0, 60_000);
+    await h.clock.advance(100);
+    await store.set('note', 1);
+    expect(store.keys().sort()).toEqual(['draft', 'note']);
+    expect(logger.lines.join()).not.toMatch(/undone/);
   });
 });
 
