@@ -12,12 +12,12 @@ export function showAccount(): () => void {
     const body = JSON.stringify(Object.fromEntries(new FormData(form)));
     const response = await fetch('/session', { method: 'POST', headers: { 'content-type': 'application/json' }, body });
     if (!response.ok) throw new Error(response.status === 401 ? 'Wrong name or password.' : 'The login failed.');
-    tabs.postMessage('changed');
+    tabs.postMessage('login');
     await leaf.reconnect();
   });
   find('button', 'logout').onclick = handler(async () => {
     if (!(await fetch('/session', { method: 'DELETE' })).ok) throw new Error('The logout failed.');
-    tabs.postMessage('changed');
+    tabs.postMessage('logout');
     location.reload();
   });
 
