@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 6de0f0b0de521513, told b14369eb, counters 422f8f90"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames a63486825f4b0c8e, told ecd282b4, counters 14128e94"`);
 });
 
 test('Go peers among members', () => {

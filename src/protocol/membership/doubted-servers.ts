@@ -1,14 +1,13 @@
 /**
  * The native servers in the member table that are in doubt (see `doubts.ts`). A doubt begins with a failed probe or
- * the server's death, unless it has refused a connection since we last heard it. We dial it from its death on. A server that
- * returns, or that we meet late, is in doubt until its broadcasts are accounted for (`broadcast/returns.ts`).
+ * the server's death, unless it has refused a connection since we last heard it. We dial it from its death on.
  *
  * | the doubt ends when | a loss is reported |
  * |---|---|
- * | the server has returned, and its broadcasts are accounted for | no, because links and the tree report what was missed |
- * | its address refuses, or the seed drops it once it is dead | if a probe or a dial has found it silent, or it had just returned |
+ * | the server returns | no, because links and the tree report what was missed |
+ * | its address refuses, or the seed drops it once it is dead | if a probe or a dial has found it silent |
  * | it leaves | unless it had left before we found it silent |
- * | a successor has its address | if the silence began before that one started, or we were paused within 5 s of that |
+ * | a successor has its address | if the silence began before that one started, or we were apart within 5 s of that |
  * | a new process has its id | yes |
  * | it is removed from the table | yes |
  *
@@ -31,7 +30,6 @@ export interface ServersContext extends DoubtContext {
   readonly pings: Pick<Pings, 'pingDead'>;
   readonly health: { readonly score: number };
   readonly pausedUntilMs: number;
-  readonly returns: { ask(row: MemberRow, isOpen: () => boolean, isWitness: boolean): void };
 }
 
 interface Owner {
@@ -43,10 +41,6 @@ interface Owner {
 interface ServerDoubt extends Doubt {
   readonly row: MemberRow;
   isDialled?: true;
-  /** The server has returned, and has not been silent since. */
-  isBack?: boolean;
-  /** It began with a return, so a successor explains nothing. */
-  readonly hasReturned?: true;
 }
 
 export class DoubtedServers {
@@ -56,10 +50,10 @@ export class DoubtedServers {
   readonly #endedMs = new WeakMap<MemberRow, number>();
   /** The incarnation with which a server in doubt has returned. */
   readonly #returned = new WeakMap<MemberRow, bigint>();
+  /** When a server last returned, or when we met it, if that was late. */
+  readonly #apartUntilMs = new WeakMap<MemberRow, number>();
   /** The servers that a seed has listed. */
   readonly #listed = new WeakSet<MemberRow>();
-  /** The sender of the latest packet from outside the table. */
-  stranger: MemberId | undefined;
 
   constructor(
     private readonly context: ServersContext,
@@ -87,18 +81,16 @@ export class DoubtedServers {
     if (row.state === 'dead') {
       if (previous === 'alive' || previous === 'suspect') this.#died(row);
     } else if (row.state === 'leaving') this.#left(row);
-    else if (row.state === 'alive') this.#responded(row, previous);
+    else if (row.state === 'alive') {
+      if (previous === 'unknown' ? this.#wasMetLate(row) : previous !== 'alive')
+        this.#apartUntilMs.set(row, this.context.nowMs);
+      this.#responded(row);
+    }
   }
 
-  /** We know of the broadcasts that a server accepted before its return, or its neighbors will tell us of a loss. */
-  accounted(row: MemberRow): void {
-    if (this.#open.get(row.id)?.isBack) this.#open.delete(row.id);
-  }
-
-  /** Whether we both had been running for a while when we met. A stale table may name one that ended long ago. */
+  /** Whether we both had been running for a while when we met. */
   #wasMetLate(row: MemberRow): boolean {
     const { context } = this;
-    if (row.id !== this.stranger) return false;
     // New metadata raises its version, and a refutation its incarnation.
     const startMs = Math.min(context.nowMs + context.aheadMs(row.version), incarnationMs(context, row));
     return row.sinceMs > Math.max(startMs, context.self.sinceMs) + SKEW_MS;
@@ -157,10 +149,8 @@ export class DoubtedServers {
   #doubt(row: MemberRow, silentMs: number | undefined): void {
     const { context } = this;
     const { members, self } = context;
-    const open = this.#open.get(row.id);
-    if (open) open.isBack = false;
     // Our predecessor at this address ended before we started.
-    if (row.dialect !== 'native' || open || sharesPart(row.address, self.address)) return;
+    if (row.dialect !== 'native' || this.#open.has(row.id) || sharesPart(row.address, self.address)) return;
     if (Math.ceil(this.#endedMs.get(row) ?? Number.NEGATIVE_INFINITY) >= row.lastReceivedMs) return;
     context.assert(members.get(row.id) === row, 'a server in doubt is in the member table');
     const doubt = { row, address: row.address, silentMs };
@@ -186,40 +176,28 @@ export class DoubtedServers {
     if (doubt) this.#end(doubt, incarnationMs(this.context, row) >= (doubt.silentMs ?? Number.NEGATIVE_INFINITY));
   }
 
-  #responded(row: MemberRow, previous: string): void {
-    const { nowMs, returns, self } = this.context;
-    const wasApart = previous === 'unknown' ? this.#wasMetLate(row) : previous !== 'alive';
+  #responded(row: MemberRow): void {
     this.#endedMs.delete(row);
     const own = this.#open.get(row.id);
     if (own) {
       this.#open.delete(row.id);
       this.#returned.set(row, row.incarnation);
-      this.owner.returned(row, own.silentMs ?? nowMs);
+      this.owner.returned(row, own.silentMs ?? this.context.nowMs);
     }
     for (const doubt of this.#at(row.address)) this.#replaced(doubt, row);
-    if (!(own || wasApart) || row.dialect !== 'native' || sharesPart(row.address, self.address)) return;
-    const doubt = {
-      row,
-      address: row.address,
-      silentMs: own?.silentMs ?? nowMs,
-      isBack: true,
-      hasReturned: true,
-    } as const;
-    this.#open.set(row.id, doubt);
-    returns.ask(row, () => this.#isOpen(doubt), previous === 'unknown');
   }
 
   /**
    * After a quick restart nobody is refused, and the successor explains the silence. If we met it late, we may have
-   * been away ourselves, and have noticed the silence late too. If we had just been paused, its predecessor may have
-   * ended before it could tell us what we missed.
+   * been away ourselves, and have noticed the silence late too. If we had just been apart from its predecessor, that
+   * one may have ended before it could tell us what we missed.
    */
   #replaced(doubt: ServerDoubt, successor: MemberRow): void {
     const { context } = this;
     const startMs = incarnationMs(context, successor);
     const { row, silentMs = row.stateMs } = doubt;
-    const wasAway = successor.sinceMs > startMs + SKEW_MS || context.pausedUntilMs > startMs - SKEW_MS;
-    this.#end(doubt, doubt.hasReturned || silentMs < startMs || wasAway);
+    const apartUntilMs = Math.max(this.#apartUntilMs.get(row) ?? Number.NEGATIVE_INFINITY, context.pausedUntilMs);
+    this.#end(doubt, silentMs < startMs || successor.sinceMs > startMs + SKEW_MS || apartUntilMs > startMs - SKEW_MS);
   }
 
   /** Dials now, and again for as long as the doubt lasts. */

@@ -326,8 +326,7 @@ describe('a successor at the same address', () => {
         sim.join(server, 'app');
         sim.run(30_000);
         sim.heal();
-        const isMet = () => [0, 1, 2].some((one) => one !== server && sim.state(one, server) === 'alive');
-        for (let ms = 0; ms < MINUTE_MS && !isMet(); ms++) {
+        for (let ms = 0; ms < MINUTE_MS && sim.state(0, server) !== 'alive'; ms++) {
           if (event.endsWith('metadata') && ms % 1000 === 0) sim.setMetadata(server, { ms });
           if (event.endsWith('refuting') && ms % 1000 === 0)
             core(server).schedule(0, () => core(server).members.renewSelf('alive'));
