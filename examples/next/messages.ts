@@ -9,7 +9,7 @@ export const ITEMS_MAX = 100;
 const text = z.string().trim().min(1).max(TEXT_MAX);
 // The server sets the optional fields, whatever a browser has sent.
 const Line = z.strictObject({ text, name: z.string().optional(), at: z.number().optional() });
-export const Presence = z.strictObject({ typing: z.boolean(), name: z.string().optional() });
+export const Presence = z.strictObject({ typing: z.boolean().default(false), name: z.string().optional() });
 
 export type Line = z.infer<typeof Line>;
 export type Presence = z.infer<typeof Presence>;
