@@ -6,8 +6,11 @@ import { start } from '../common/member.ts';
 import { terminal } from '../common/terminal.ts';
 
 const runtime = 'Deno' in globalThis ? 'Deno' : 'Bun' in globalThis ? 'Bun' : 'Node';
-// A cancellable request aborts its handler's signal when the caller gives up.
-const thumbnail = defineRequest<{ image: string }, { image: string; by: string }>('thumbnail', { cancellable: true });
+// A cancellable request aborts its handler's signal when the caller gives up. An idempotent one may run again elsewhere.
+const thumbnail = defineRequest<{ image: string }, { image: string; by: string }>('thumbnail', {
+  cancellable: true,
+  idempotent: true,
+});
 const album = defineRequest<void, void>('album', { cancellable: true });
 const poster = defineRequest<void, void>('poster', { cancellable: true });
 let isStuck = false;

@@ -7,6 +7,9 @@ export class RoutedCall<A> extends ModuleCall<A> {
   member: Member | undefined;
   /** While it waits for its next attempt: why the last one failed. */
   waitsAfter: unknown;
+  readonly runsOnce = !this.request.idempotent;
+  /** How its latest attempt that may have run has ended. */
+  mayHaveRun: 'timeout' | 'unreachable' | undefined;
 
   /** Counts the result of all attempts, and names the call in its error. */
   async finish(attempts: Promise<A>): Promise<A> {

@@ -1,8 +1,9 @@
 /** Inputs: the packets, application calls and results of effects that drive the state machine. */
+
 import type { GossipError } from '../base/errors.js';
 import type { MemberId } from '../base/member-id.js';
 import type { Metadata } from '../base/metadata.js';
-import type { NativePacket, ReplyStatus } from '../wire/packet.js';
+import type { Batch, NativePacket, ReplyStatus } from '../wire/packet.js';
 import type { V1Packet } from '../wire/v1/packet.js';
 import type { PacketSource } from './context.js';
 import type { LeafEvent } from './leaf-host/leaf-host.js';
@@ -43,8 +44,15 @@ export type Input =
   | { type: 'packet'; packet: Packet; source: PacketSource }
   /** The result of an `exchange` effect. */
   | { type: 'exchange-done'; exchange: number; packet?: Packet; error?: GossipError }
-  /** A `send` effect has failed. `ping`: the sequence number, when the packet was a ping. */
-  | { type: 'send-failed'; address: string; reliable: boolean; error: GossipError; ping?: number | undefined }
+  /** A `send` effect has failed. `ping`: the sequence number, when the packet was a ping. `batch`: of a stream's packet. */
+  | {
+      type: 'send-failed';
+      address: string;
+      reliable: boolean;
+      error: GossipError;
+      ping?: number | undefined;
+      batch?: Batch | undefined;
+    }
   /** The other side closed a connection, or it broke. */
   | { type: 'disconnected'; address: string }
   /** Our own link may be down, so silence proves nothing about others for this long. It replaces the previous time. */
@@ -74,6 +82,8 @@ export type Input =
       ref: number;
       hasSignal?: boolean;
       isCancellable?: boolean | undefined;
+      /** If it certainly has not run, its error says so. To find that out, it outlasts a failed connection. */
+      runsOnce?: boolean | undefined;
     } & Outgoing)
   | { type: 'cancel'; ref: number }
   /** The handlers of messages and requests from streams were called. */

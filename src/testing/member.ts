@@ -514,10 +514,11 @@ export class SimulatedMember implements EndOwner, Scheduled {
   ): (error?: GossipError) => void {
     const { life } = this;
     const ping = packet.type === 'ping' ? packet.seq : undefined;
+    const batch = packet.type === 'stream' ? packet.batch : undefined;
     return (error) => {
       if (this.life !== life) return;
       this.#settle(outcome, undefined, error);
-      if (error) this.whenAwake(() => this.input({ type: 'send-failed', address, reliable, error, ping }));
+      if (error) this.whenAwake(() => this.input({ type: 'send-failed', address, reliable, error, ping, batch }));
     };
   }
 

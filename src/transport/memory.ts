@@ -5,6 +5,7 @@
 
 import { GossipError } from '../base/errors.js';
 import { DEFAULT_LIMITS } from '../base/limits.js';
+import { notRun } from '../base/not-run.js';
 import { readOptions } from '../base/read-options.js';
 import { createDeadline } from './deadline.js';
 import { SendQueues } from './send-queues.js';
@@ -77,7 +78,7 @@ function createMemoryTransport(stations: Map<string, Station>, own: string, data
       );
     }
     const found = stations.get(address);
-    if (!found) throw new GossipError('ERR_UNREACHABLE', `no memory transport has the address ${address}`);
+    if (!found) throw notRun(new GossipError('ERR_UNREACHABLE', `no memory transport has the address ${address}`));
     if (frame.length > found.host.limits.frameBytesMax) {
       found.host.count('oversizedFrames');
       throw new GossipError(

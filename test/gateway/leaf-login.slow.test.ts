@@ -259,7 +259,7 @@ test('the same refusal by several gateways is reported once', async () => {
 
 test('groups, rings and quorums do not retry as the next user', async () => {
   const { w, leaf, logIn, cluster } = await start('guest');
-  const [hangs, missing] = [defineRequest('hangs'), defineRequest('missing')];
+  const [hangs, missing] = [defineRequest('hangs', { idempotent: true }), defineRequest('missing')];
   const users: unknown[] = [];
   for (const server of w.servers) server.cluster.handle(hangs, ({ from }) => new Promise(() => users.push(from.user)));
   const machine = { apply: () => 0, snapshot: () => 0, restore() {} };

@@ -138,7 +138,7 @@ test('groups and rings wait for it, if it has their tag', async () => {
 
 test('requestAny tries it after the other members have failed', async () => {
   const { h, seed, server, member, join } = await world({ tags: ['worker'] });
-  const echo = defineRequest<number, number>('echo');
+  const echo = defineRequest<number, number>('echo', { idempotent: true });
   const stuck = vi.fn(() => new Promise<number>(() => {}));
   server.handle(echo, stuck);
   member.handle(echo, ({ data }) => data);

@@ -6,7 +6,7 @@ import { createRing } from '../../src/modules/ring/index.js';
 import { code, recorder } from '../support/cluster-harness.js';
 import { fleet, work } from './group/fleet.js';
 
-const job = defineRequest<unknown, unknown>('job', { cancellable: true });
+const job = defineRequest<unknown, unknown>('job', { cancellable: true, idempotent: true });
 const tag = 'worker';
 
 /** Handles a request until its signal aborts. @returns the signals. */

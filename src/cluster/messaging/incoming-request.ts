@@ -14,6 +14,8 @@ export interface IncomingRequest {
 export class Deadline {
   /** Why the request was aborted. */
   reason: GossipError | undefined;
+  /** Whether the handler was called. */
+  hasStarted = false;
   #controller: AbortController | undefined;
   #cancelTimer: (() => void) | undefined;
   #reject: ((why: GossipError) => void) | undefined;

@@ -15,6 +15,7 @@ import { isModuleType, isNativeOnly, keyOf, readNamed, type TypeKey } from '../.
 import { encodeFailure, RequestError } from '../../messages/request-error.js';
 import type { Effect } from '../../protocol/effect.js';
 import type { Input } from '../../protocol/input.js';
+import { MAY_HAVE_RUN } from '../../protocol/requests/unreachable.js';
 import { decodeValue } from '../../wire/env.js';
 import type { ReplyStatus } from '../../wire/packet.js';
 import type { Member } from '../events.js';
@@ -138,7 +139,7 @@ export class Responder {
     this.#handlers.clear();
     for (const [exchange, deadline] of this.#working) {
       deadline.abort(why);
-      if (graceful) this.#reply(exchange, 'unreachable');
+      if (graceful) this.#reply(exchange, 'unreachable', markOf(deadline));
     }
   }
 
@@ -219,6 +220,7 @@ export class Responder {
       if (deadline.reason) throw deadline.reason;
       refused = this.#handlers.get(type) === entry ? '' : 'requestsWithoutHandler';
       if (refused) throw new Error('the handler was removed');
+      deadline.hasStarted = true;
       const start = () => entry.handler(new LazyRequest(data, from, deadline));
       const handle = (entry.cancellable && owner.calls?.cancellations.wrap(exchange, deadline, start)) || start;
       const check = (result: unknown) => {
@@ -242,7 +244,7 @@ export class Responder {
       if (pending && ofApplication && this.#onIdle && deadline.isSignaled) owner.handlers.add(pending);
       // This member closes, or the caller has gone.
       if (deadline.reason && error === deadline.reason && deadline.reason.code !== 'ERR_TIMEOUT')
-        status = 'unreachable';
+        [status, payload] = ['unreachable', markOf(deadline)];
       else if (refused) owner.invalid(refused, type, error, `type ${type} from ${from.id}`);
       else if (error instanceof RequestError) payload = encodeFailure(error, options);
       else owner.failed(error, type);
@@ -258,6 +260,11 @@ export class Responder {
     if (this.#working.size === 0) this.#working = new Map();
     if (this.#applicationRequests === 0) this.#onIdle?.();
   }
+}
+
+/** The payload of the response to a request that was aborted. */
+function markOf({ hasStarted }: Deadline): Uint8Array {
+  return hasStarted ? Uint8Array.of(MAY_HAVE_RUN) : EMPTY;
 }
 
 function isSchemaIssue(error: unknown): error is GossipError {

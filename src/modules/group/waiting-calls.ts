@@ -61,7 +61,7 @@ export class WaitingCalls implements Arrivals {
           call.waitsAfter = undefined;
           return await round(search);
         } catch (error) {
-          if (!isOf(error, ...UNAVAILABLE) || search.isOver()) throw error;
+          if (!isOf(error, ...UNAVAILABLE) || (call.runsOnce && call.mayHaveRun) || search.isOver()) throw error;
           call.waitsAfter = error;
         }
         call.member = undefined;

@@ -36,7 +36,7 @@ export class Losses {
     const lost: Item[] = [];
     for (const item of items) {
       const { packet, lane, ref } = item;
-      if (item.done) item.done(false);
+      if (item.done) item.done(code === 'ERR_CLOSED' ? 'closed' : item.fate);
       else if (!packet) this.#noteGap(row, lane);
       else if (packet.type !== 'message') continue;
       else if (ref === undefined) context.drop('relayedMessagesLost', `to ${packet.to}: ${reason}`);

@@ -9,6 +9,7 @@ import type { AddressedPacket, NativePacket } from '../../wire/packet.js';
 import type { Context, MemberLookup, PartEffect } from '../context.js';
 import type { Members } from '../membership/members.js';
 import { isActive, type KnownMember, type MemberRow } from '../membership/row.js';
+import { MAY_HAVE_RUN } from '../requests/unreachable.js';
 import type { LeafHost, NotHandedOver } from './leaf-host.js';
 
 interface LeafContext extends Context {
@@ -54,16 +55,18 @@ export class Leaves {
       if (row?.via && row.via !== context.self.id && isActive(row)) context.send(row, packet, true);
       else {
         context.drop('packetsForOthers', packet.to);
-        if (row?.via) this.#bounce(packet, failed);
+        // A request from the inbox of another gateway may have reached the leaf there.
+        const isPassedOn = hop !== undefined && hop !== (context.members.get(packet.from)?.via ?? packet.from);
+        if (row?.via) this.#bounce(packet, failed, isPassedOn ? Uint8Array.of(MAY_HAVE_RUN) : undefined);
       }
     }
   }
 
   /** Fails a request that cannot reach its leaf, so that its sender need not wait for the timeout. */
-  #bounce({ type, from, to, messageId }: AddressedPacket, status: NotHandedOver): void {
+  #bounce({ type, from, to, messageId }: AddressedPacket, status: NotHandedOver, payload = new Uint8Array()): void {
     const row = this.context.members.get(from);
     if (type !== 'request' || row?.dialect !== 'native') return;
-    const reply = { type: 'reply', from: to, to: from, messageId, status, payload: new Uint8Array() } as const;
+    const reply = { type: 'reply', from: to, to: from, messageId, status, payload } as const;
     if (row === this.context.self) this.context.requests.onReply(reply);
     else this.context.send(row, reply, true);
   }

@@ -5,6 +5,7 @@
 import { connect, createServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { errorMessage, GossipError } from '../../base/errors.js';
+import { notRun } from '../../base/not-run.js';
 import { formatHostPort } from '../address.js';
 import { createDeadline, type Deadline } from '../deadline.js';
 import type { Endpoint } from '../resolver.js';
@@ -122,7 +123,7 @@ export async function dialFirst(
   const why = failures.join('; ') || errorMessage(reason);
   const errno = (cause as NodeJS.ErrnoException | undefined)?.code;
   const code = errno === 'EMFILE' || errno === 'ENFILE' ? 'ERR_OVERLOADED' : 'ERR_UNREACHABLE';
-  throw new GossipError(code, `cannot connect to ${address} (${why})`, { cause: cause ?? reason });
+  throw notRun(new GossipError(code, `cannot connect to ${address} (${why})`, { cause: cause ?? reason }));
 }
 
 async function dialOne(dial: DialFunction, endpoint: Endpoint, attempt: Deadline): Promise<Duplex> {

@@ -15,7 +15,7 @@ import { createGroup } from '../../../src/modules/group/index.js';
 import type { Core } from '../../../src/protocol/member.js';
 import { code, Harness, pair, recorder, settled } from '../../support/cluster-harness.js';
 
-const report = defineRequest<unknown, unknown>('report', { cancellable: true });
+const report = defineRequest<unknown, unknown>('report', { cancellable: true, idempotent: true });
 const plain = defineRequest<unknown, unknown>('report');
 const aborted = (signal: AbortSignal) => new Promise((resolve) => signal.addEventListener('abort', resolve));
 

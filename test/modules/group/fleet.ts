@@ -3,7 +3,9 @@ import { type Cluster, type ClusterOptions, defineRequest } from '../../../src/i
 import { createGroup } from '../../../src/modules/group/index.js';
 import { Harness } from '../../support/cluster-harness.js';
 
-export const work = defineRequest<unknown, unknown>('work');
+export const work = defineRequest<unknown, unknown>('work', { idempotent: true });
+/** The same request, which runs at most once. */
+export const once = defineRequest<unknown, unknown>('work');
 export const never = () => new Promise(() => {});
 
 /** The workers have no handlers. */

@@ -6,7 +6,7 @@ import { createDataGroup, createGroup, type Group } from '../../../src/modules/g
 import { alone, code, failing, Harness, pair, recorder, settled } from '../../support/cluster-harness.js';
 
 const chat = defineMessage<string>(129);
-const question = defineRequest<string, string>(130);
+const question = defineRequest<string, string>(130, { idempotent: true });
 
 /** Records a group's events as `type name`, with whether the member was in it before. */
 function record(group: Group): string[] {
