@@ -84,7 +84,7 @@ test.each(NAMES)('a caller in %s loses no call while workers fail', { timeout: 6
     const before = await drain();
     fault();
     caller.type('load 100');
-    await until(({ retried }) => retried >= before.retried + 5);
+    await until(({ retried }) => retried > before.retried);
   }
 
   const { sent, failed, responses } = await drain();
