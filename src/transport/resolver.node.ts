@@ -45,7 +45,13 @@ export function systemResolver(options: SystemResolverOptions = {}): Resolver {
     const message = `servers: ${servers?.join(', ')}: each must be an IP address with an optional port`;
     throw new GossipError('ERR_OPTION', message, { cause });
   }
-  const bySystem = async (host: string) => (await lookup(host, { all: true })).map(({ address }) => address);
+  // A lookup keeps its place in the thread pool's queue even after its caller has given up.
+  const pending = new Map<string, Promise<{ address: string }[]>>();
+  const bySystem = async (host: string) => {
+    const found = pending.get(host) ?? lookup(host, { all: true }).finally(() => pending.delete(host));
+    pending.set(host, found);
+    return (await found).map(({ address }) => address);
+  };
   const byServers = async (host: string) => {
     const dns = client();
     const responses = await Promise.allSettled([dns.resolve4(host), dns.resolve6(host)]);

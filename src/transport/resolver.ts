@@ -1,6 +1,7 @@
 /** The resolver interface, the order in which resolved addresses are tried, and a short-lived cache. */
-import { errorMessage, GossipError } from '../base/errors.js';
+import { GossipError } from '../base/errors.js';
 import { type Address, formatAddress, formatHostPort, isIp, isIpv6 } from './address.js';
+import { isOutage, NAMES_MAX, Queries } from './resolver-queries.js';
 import type { UrlAddress } from './url-address.js';
 
 /** One DNS SRV record. */
@@ -38,13 +39,13 @@ interface TlsDialer {
 /** Resolves addresses, and caches the results briefly. */
 export interface Lookup {
   /**
-   * The endpoints of an address, in the order to try them.
+   * The endpoints of an address, in the order to try them. While DNS gives no answer, they are from its last one.
    * @param key - the address as text, used as the cache key.
    * @throws {GossipError} `ERR_RESOLVE` if there are none.
    */
   endpoints(key: string, address: Address): Promise<Endpoint[]>;
   /**
-   * Expands a name into one address for each endpoint, bypassing the cache. An IP address stands for itself.
+   * Expands a name into one address for each endpoint, never from an earlier answer. An IP address stands for itself.
    *
    * A URL without `srv+` is also returned itself, last, for servers that are reachable only by name. `https` and `wss`
    * URLs keep the name, because the certificate is for it. They get `#ip=ADDRESS` if the name has several hosts and
@@ -52,7 +53,7 @@ export interface Lookup {
    * @throws {GossipError} `ERR_RESOLVE` if there are no endpoints.
    */
   behind(key: string, address: Address, tls?: TlsDialer): Promise<string[]>;
-  /** The usable SRV records of a name, in the order to try them. @throws {GossipError} `ERR_RESOLVE` */
+  /** The SRV records to dial, in order, and from the last answer if need be. @throws {GossipError} `ERR_RESOLVE` */
   srv(name: string): Promise<SrvRecord[]>;
   /** Records that this endpoint responded, so that it is tried first next time. */
   worked(key: string, endpoint: Endpoint): void;
@@ -65,19 +66,31 @@ export interface LookupOptions {
   /** Absent: names cannot be looked up, only literal addresses work. */
   resolver?: Resolver | undefined;
   preferIPv6?: boolean | undefined;
+  /** Called at most every 30 s while dials get no answer from DNS. */
+  warn?(message: string): void;
 }
 
 // Source: guess; long enough that a burst of packets needs one query, short enough to find a moved service quickly.
 const CACHE_MS = 5_000;
-// Source: guess; more names than a cluster resolves within 5 s.
-const CACHE_ENTRIES_MAX = 4_096;
 // The most endpoints tried for one name, so that a DNS response cannot keep us dialling for ever. Source: guess.
 const ENDPOINTS_MAX = 32;
+// How long a dial waits for DNS before it uses the last answer. Source: guess, well below the timeout of a probe.
+const PATIENCE_MS = 100;
+// The same after a dial has failed, because the peer may have moved. Source: guess, above a slow server's answer.
+const PATIENCE_AFTER_FAILURE_MS = 1_000;
+// Source: guess; an outage affects all names at once.
+const WARN_EVERY_MS = 30_000;
+
+/** How a name is looked up: for a list of seeds, or for a dial. */
+type Ask = <T>(queries: Queries<T>, name: string) => Promise<T[]>;
+const current: Ask = (queries, name) => queries.current(name);
 
 /** Makes a lookup with a cache of its own. */
-export function createLookup({ resolver, preferIPv6 = false }: LookupOptions): Lookup {
+export function createLookup({ resolver, preferIPv6 = false, warn }: LookupOptions): Lookup {
   const endpointCache = createCache<Endpoint[]>();
   const srvCache = createCache<SrvRecord[]>();
+  /** The addresses whose dial has failed since their latest lookup. */
+  const failing = new Set<string>();
   /** For each name with several endpoints, the one that responded last. */
   const responding = new Map<string, Endpoint>();
 
@@ -86,33 +99,62 @@ export function createLookup({ resolver, preferIPv6 = false }: LookupOptions): L
     throw new GossipError('ERR_RESOLVE', `cannot look up ${name}: pass the option resolver (systemResolver() on Node)`);
   };
 
-  const lookupIps = async (host: string): Promise<string[]> => {
-    if (isIp(host)) return [host];
-    const found = await request(host, 'IP address', () => need(host).lookupIp(host));
-    const usable = found.filter(isIp);
-    if (usable.length === 0) throw new GossipError('ERR_RESOLVE', `${host} has no IP address`);
-    // A stable sort: within a family the resolver's order stays.
-    return usable.sort((a, b) => Number(isIpv6(a) !== preferIPv6) - Number(isIpv6(b) !== preferIPv6));
+  let warnAtMs = Number.NEGATIVE_INFINITY;
+  const events = {
+    // The caches may hold the answer before it.
+    changed() {
+      endpointCache.clear();
+      srvCache.clear();
+    },
+    warn(problem: string) {
+      if (performance.now() < warnAtMs) return;
+      warnAtMs = performance.now() + WARN_EVERY_MS;
+      warn?.(`DNS gives no answer, so only members whose addresses are already known can be reached: ${problem}`);
+    },
   };
-
-  const srv = (name: string): Promise<SrvRecord[]> =>
-    srvCache.get(name, async () => {
-      const found = await request(name, 'SRV record', () => need(name).lookupSrv(name));
+  const ipQueries = new Queries<string>({
+    ...events,
+    what: 'IP address',
+    async ask(host) {
+      const usable = (await need(host).lookupIp(host)).filter(isIp);
+      if (usable.length === 0) throw new GossipError('ERR_RESOLVE', `${host} has no IP address`);
+      // A stable sort: within a family the resolver's order stays.
+      return usable.sort((a, b) => Number(isIpv6(a) !== preferIPv6) - Number(isIpv6(b) !== preferIPv6));
+    },
+  });
+  const srvQueries = new Queries<SrvRecord>({
+    ...events,
+    what: 'SRV record',
+    async ask(name) {
+      const found = await need(name).lookupSrv(name);
       // RFC 2782: a target of "." says that the service is not offered here.
       const usable = found.filter((record) => record.port > 0 && record.host !== '' && record.host !== '.');
       if (usable.length === 0) throw new GossipError('ERR_RESOLVE', `${name} has no usable SRV record`);
-      return orderSrv(usable).slice(0, ENDPOINTS_MAX);
-    });
+      return usable;
+    },
+  });
 
-  const srvEndpoints = async (name: string): Promise<Endpoint[]> => {
+  const forDial = (key: string): Ask => {
+    const patienceMs = failing.delete(key) ? PATIENCE_AFTER_FAILURE_MS : PATIENCE_MS;
+    return (queries, name) => queries.forDial(name, patienceMs);
+  };
+  const lookupIps = async (host: string, ask: Ask) => (isIp(host) ? [host] : ask(ipQueries, host));
+  const srvToDial = (name: string, ask?: Ask): Promise<SrvRecord[]> =>
+    srvCache.get(name, async () =>
+      orderSrv(await (ask ?? forDial(`srv+${name}`))(srvQueries, name)).slice(0, ENDPOINTS_MAX),
+    );
+  const allSrv = async (name: string) => orderSrv(await srvQueries.current(name));
+
+  const srvEndpoints = async (name: string, records: readonly SrvRecord[], ask: Ask): Promise<Endpoint[]> => {
     let failure: unknown;
     const lists = await Promise.all(
-      (await srv(name)).map(async ({ host, port, ips }) => {
+      records.map(async ({ host, port, ips }) => {
         try {
-          return (ips ?? (await lookupIps(host))).map((ip) => ({ host: ip, port }));
+          return (ips ?? (await lookupIps(host, ask))).map((ip) => ({ host: ip, port }));
         } catch (error) {
           failure ??= error;
-          return [];
+          // Voters would take its absence from a list of seeds as proof that it has stopped.
+          return ask === current && isOutage(error) ? [{ host, port }] : [];
         }
       }),
     );
@@ -122,23 +164,25 @@ export function createLookup({ resolver, preferIPv6 = false }: LookupOptions): L
     }
     return all;
   };
+  const behindSrv = async (name: string) => srvEndpoints(name, await allSrv(name), current);
 
-  const load = async (address: Address): Promise<Endpoint[]> =>
-    address.kind === 'srv'
-      ? srvEndpoints(address.name)
-      : (await lookupIps(address.host)).map((host) => ({ host, port: address.port ?? 0 }));
+  const behindHost = async ({ host, port = 0 }: Exclude<Address, { kind: 'srv' }>, ask = current) =>
+    (await lookupIps(host, ask)).map((ip) => ({ host: ip, port }));
 
   const warned = new Set<string>();
   const behindTls = async (text: string, url: UrlAddress, tls?: TlsDialer): Promise<string[]> => {
     const at = (port = 0, fragment = '') => formatAddress({ ...url, srv: false, port: port || undefined, fragment });
-    const byName = url.srv ? [...new Set((await srv(url.host)).map(({ port }) => at(port)))] : [text];
+    const records = url.srv ? await allSrv(url.host) : [];
+    const byName = url.srv ? [...new Set(records.map(({ port }) => at(port)))] : [text];
     if (!tls) return byName;
-    const found = await (url.srv ? srvEndpoints(url.host) : load(url)).catch(() => []);
+    const found = await (url.srv ? srvEndpoints(url.host, records, current) : behindHost(url)).catch(() => []);
+    if (!found.every(({ host }) => isIp(host)))
+      throw new GossipError('ERR_RESOLVE', `DNS failed for a target of ${text}`);
     const ips = [...new Set(found.map(({ host }) => host))];
     // One host may have an address of each family.
     if (ips.length <= new Set(ips.map(isIpv6)).size) return byName;
     if (tls.dialsIps) return [...found.map(({ host, port }) => at(port, `ip=${host}`)), ...(url.srv ? [] : byName)];
-    if (!warned.has(text) && warned.size < CACHE_ENTRIES_MAX) {
+    if (!warned.has(text) && warned.size < NAMES_MAX) {
       warned.add(text);
       const problem = `${text} has several IP addresses, but with TLS this transport or runtime reaches only one of them`;
       tls.warn(`${problem}, so members may not meet; unless it is a load balancer, list each member's own URL in join`);
@@ -148,30 +192,31 @@ export function createLookup({ resolver, preferIPv6 = false }: LookupOptions): L
 
   const behindUrl = async (text: string, url: UrlAddress): Promise<string[]> => {
     const at = ({ host, port }: Endpoint) => formatAddress({ ...url, srv: false, host, port: port || undefined });
-    if (url.srv) return (await srvEndpoints(url.host)).map(at);
+    if (url.srv) return (await behindSrv(url.host)).map(at);
     if (isIp(url.host)) return [text];
     // A failure is not fatal: the dialler may reach the name in another way, such as through a proxy.
-    const found = await load(url).catch(() => []);
+    const found = await behindHost(url).catch(() => []);
     return [...found.map(at), text];
   };
 
   return {
-    srv,
+    srv: (name) => srvToDial(name),
     async behind(key, address, tls) {
       // With its port, so that it can be compared with the addresses of members.
       if (address.kind === 'ip') return [formatAddress(address)];
-      endpointCache.delete(key);
-      srvCache.delete(address.kind === 'srv' ? address.name : address.host);
       if (address.kind === 'url')
         return /^(https|wss)$/.test(address.scheme) ? behindTls(key, address, tls) : behindUrl(key, address);
-      return (await load(address)).map(({ host, port }) => formatHostPort(host, port));
+      const found = await (address.kind === 'srv' ? behindSrv(address.name) : behindHost(address));
+      return found.map(({ host, port }) => formatHostPort(host, port));
     },
     async endpoints(key, address) {
       if (address.kind === 'ip') return [{ host: address.host, port: address.port }];
       const found = await endpointCache.get(key, async () => {
+        const ask = forDial(key);
+        if (address.kind !== 'srv') return (await behindHost(address, ask)).slice(0, ENDPOINTS_MAX);
         // Fresh SRV records have their own order, which overrides the endpoint that last responded.
-        if (address.kind === 'srv') responding.delete(key);
-        return (await load(address)).slice(0, ENDPOINTS_MAX);
+        responding.delete(key);
+        return (await srvEndpoints(address.name, await srvToDial(address.name, ask), ask)).slice(0, ENDPOINTS_MAX);
       });
       const isFirst = ({ host, port }: Endpoint) => {
         const last = responding.get(key);
@@ -181,10 +226,12 @@ export function createLookup({ resolver, preferIPv6 = false }: LookupOptions): L
     },
     worked(key, endpoint) {
       if ((endpointCache.peek(key)?.length ?? 0) < 2) return;
-      if (responding.size >= CACHE_ENTRIES_MAX) responding.clear();
+      if (responding.size >= NAMES_MAX) responding.clear();
       responding.set(key, endpoint);
     },
     failed(key) {
+      if (failing.size >= NAMES_MAX) failing.clear();
+      failing.add(key);
       endpointCache.delete(key);
       responding.delete(key);
       if (/^srv\+/i.test(key)) srvCache.delete(key.slice(4));
@@ -214,15 +261,6 @@ export function orderSrv(records: readonly SrvRecord[], random: () => number = M
   return ordered;
 }
 
-async function request<T>(name: string, what: string, lookup: () => Promise<T>): Promise<T> {
-  try {
-    return await lookup();
-  } catch (cause) {
-    if (cause instanceof GossipError) throw cause;
-    throw new GossipError('ERR_RESOLVE', `cannot look up the ${what} of ${name}: ${errorMessage(cause)}`, { cause });
-  }
-}
-
 /** Caches results for `CACHE_MS`. Concurrent callers share one load, and failures are not cached. */
 function createCache<T>() {
   const entries = new Map<string, { value: Promise<T>; settled?: T; bornMs: number }>();
@@ -241,10 +279,11 @@ function createCache<T>() {
           if (entries.get(key) === entry) entries.delete(key);
         },
       );
-      if (entries.size > CACHE_ENTRIES_MAX) entries.delete(entries.keys().next().value as string);
+      if (entries.size > NAMES_MAX) entries.delete(entries.keys().next().value as string);
       return entry.value;
     },
     peek: (key: string): T | undefined => entries.get(key)?.settled,
     delete: (key: string) => entries.delete(key),
+    clear: () => entries.clear(),
   };
 }
