@@ -52,6 +52,7 @@ export function several(transports: readonly Transport[]): Transport {
     check: (address) => pick(address).check?.(address),
     lookup: async (address) => (await pick(address).lookup?.(address)) ?? [address],
     socketId: () => all.map((one) => one.socketId?.()).find(Boolean),
+    isVacant: async (address) => (await find(address)?.isVacant?.(address)) === true,
     async start(host) {
       try {
         const addresses: string[] = [];

@@ -1,9 +1,10 @@
 /** `isogossip/transport/http` for Node.js, Deno and Bun, which have a DNS resolver. */
 
 import { systemResolver } from '../resolver.node.js';
+import { createIsVacant } from '../vacant.node.js';
 import { type HttpTransport, type HttpTransportOptions, httpTransport as transport } from './http.js';
 
 /** Creates an HTTP transport. It opens nothing until the member starts. */
 export function httpTransport(options?: HttpTransportOptions): HttpTransport {
-  return transport(options, systemResolver());
+  return Object.assign(transport(options, systemResolver()), { isVacant: createIsVacant() });
 }

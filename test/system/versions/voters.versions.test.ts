@@ -1,9 +1,13 @@
 /** Automatic voters, firings and lock queries beside voters of the release, over real sockets. */
+import { networkInterfaces } from 'node:os';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { ClusterOptions } from '../../../src/index.js';
+import { type DialFunction, dialTcp } from '../../../src/transport/socket/dial.node.js';
+import { freePort } from '../../support/io/free-port.js';
 import { bothWays, describeReleases, today, type Version } from './versions.js';
 
 const leaseMs = 300;
+const hasIpv6 = Object.values(networkInterfaces()).some((list) => list?.some(({ address }) => address === '::1'));
 const SOON = { timeout: 20_000 };
 const SOON_MS = { timeoutMs: 20_000 };
 
@@ -133,4 +137,36 @@ await describeReleases('automatic voters of both versions', (released) => {
       expect(new Set(runs).size).toBe(runs.length);
     },
   );
+});
+
+await describeReleases('a dual-stack name beside a release', (released) => {
+  async function replica(version: Version, ports: number[], at: number, ipv6: string) {
+    const resolver = { lookupIp: async () => ['127.0.0.1', ipv6], lookupSrv: async () => [] };
+    // Only loopback is dialled, so the other host stays unreachable.
+    const dial: DialFunction = (to, signal) =>
+      to.host === ipv6 ? Promise.reject(new Error('cut')) : dialTcp(to, signal);
+    const isCut = ipv6 !== '::1' && { dial, tcpOnly: true };
+    const bind = `127.0.0.1:${ports[at]}`;
+    const transport = version['./transport/socket'].socketTransport({ bind, resolver, ...isCut });
+    const cluster = await start(version, { transport, tags: ['api'], join: ports.map((port) => `shop.test:${port}`) });
+    const voters = { tag: 'api', expect: ports.length };
+    return { cluster, election: await version['./election'].createElection(cluster, { name: 'e', voters, leaseMs }) };
+  }
+
+  async function fleet(ipv6: string) {
+    const ports = [await freePort(), await freePort(), await freePort()];
+    return Promise.all([today, released, released].map((version, at) => replica(version, ports, at, ipv6)));
+  }
+
+  test.skipIf(!hasIpv6)('replicas on one host elect one leader', { timeout: 30_000 }, async () => {
+    const all = await fleet('::1');
+    await expect.poll(() => all.map(({ election }) => election.voters.length), SOON).toEqual([3, 3, 3]);
+    await expect.poll(() => all.filter(({ election }) => election.isLeader()).length, SOON).toBe(1);
+  });
+
+  test('its response vouches for no address', { timeout: 30_000 }, async () => {
+    const all = await fleet('2001:db8::1');
+    await expect.poll(() => all[0]?.cluster.health().reasons.join(), SOON).toMatch(/db8::1\]:\d+, to which join/);
+    expect(all.map(({ election }) => election.leader)).toEqual([undefined, undefined, undefined]);
+  });
 });

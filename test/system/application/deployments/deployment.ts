@@ -3,6 +3,7 @@ import { startUpMs } from '../../../../src/modules/quorum/auto/choice.js';
 import { SERVER_TAG } from '../../../../src/server/jobs.js';
 import { type Application, PORT, TAG } from '../application.js';
 import * as conditions from '../conditions.js';
+import { Dns, type Names } from './dns.js';
 import { type Job, Pod, Service } from './service.js';
 
 const BALANCER = '127.77.255.1';
@@ -26,10 +27,13 @@ export interface Setup {
   readonly job: Job;
   /** If set, the pods also run `whileLeader`, whose function takes this long to save. */
   readonly saveMs?: number;
+  /** What DNS has beside one IPv4 address for each pod. */
+  readonly names?: Names;
 }
 
 export class Deployment {
   readonly service: Service;
+  readonly dns: Dns;
   /** The option of the pods that start from now on, and the largest so far. */
   leaseMs = 2000;
   leaseMsMax = 0;
@@ -52,6 +56,7 @@ export class Deployment {
     readonly setup: Setup,
   ) {
     this.service = new Service(app, setup.job);
+    this.dns = new Dns(app, this.pods, setup.names);
     this.#fixedIps = this.isFixed ? Array.from({ length: setup.replicas }, (_, n) => `127.77.254.${n + 1}`) : [];
     this.#freeIps.push(...this.#fixedIps);
     this.cacheLagsMs = [setup.lagMs];
@@ -134,7 +139,8 @@ export class Deployment {
     pod.spawn(async () => {
       const join = this.isFixed && { join: `${BALANCER}:${PORT}` };
       const tags = setup.saveMs === undefined ? [TAG] : [TAG, SERVER_TAG];
-      pod.cluster = await app.createMember(pod, { tags, logger: pod.logger, ...join });
+      const transport = setup.names && { transport: this.dns.transport(pod) };
+      pod.cluster = await app.createMember(pod, { tags, logger: pod.logger, ...join, ...transport });
       app.log(`${pod.name} is ${pod.cluster.id} at ${pod.ip} on host ${pod.hostname}, with leaseMs ${leaseMs}`);
       this.service.start(pod, { voters, leaseMs });
       if (setup.saveMs !== undefined) this.service.lead(pod, setup.replicas, setup.saveMs);

@@ -32,7 +32,7 @@ export class World {
 
   /** The latest host with an address. */
   find(ip: string): Host | undefined {
-    return this.hosts.filter((host) => host.ip === ip || host.secondIp === ip).at(-1);
+    return this.hosts.filter((host) => host.ip === ip || host.secondIp === ip || host.ipv6 === ip).at(-1);
   }
 
   passes(from: Host, to: Host): boolean {
@@ -82,6 +82,11 @@ export class Host extends EventLoop {
   /** As an IPv6 address beside the first. Only a dual-stack DNS reveals it. */
   get secondIp(): string {
     return this.ip.replace('127.77.', '127.78.');
+  }
+
+  /** In the range for documentation. Unlike `secondIp`, it has TCP ports of its own. */
+  get ipv6(): string {
+    return `2001:db8::${this.ip.split('.').slice(2).join(':')}`;
   }
 
   /** Limits the bandwidth in each direction. `undefined` removes the limit. */

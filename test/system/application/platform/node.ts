@@ -69,6 +69,12 @@ export function replacePlatform(world: World): () => void {
   replace(os, 'uptime', (host) => (host.nowMs - host.startMs - host.stoppedMs) / 1000);
   replace(Date, 'now', (host) => Math.floor(EPOCH_MS + host.skewMs + host.nowMs));
   replace(os, 'hostname', (host) => host.hostname);
+  replace(os, 'networkInterfaces', ({ ip, ipv6 }) => ({
+    eth0: [
+      { address: ip, family: 'IPv4', internal: false },
+      { address: ipv6, family: 'IPv6', internal: false },
+    ],
+  }));
   replace(Math, 'random', () => world.random.unit());
   replace(crypto, 'getRandomValues', (_, array: ArrayBufferView) => {
     const bytes = new Uint8Array(array.buffer, array.byteOffset, array.byteLength);
@@ -88,8 +94,9 @@ export function replacePlatform(world: World): () => void {
 function createUdpSocket(host: Host) {
   const socket = new EventEmitter();
   return Object.assign(socket, {
-    bind({ port }: { port: number }, bound: Callback) {
-      host.onDatagram = (data, from) => socket.emit('message', data, { address: from.ip, port });
+    bind({ address, port }: { address: string; port: number }, bound: Callback) {
+      const key = net.isIPv6(address) ? 'ipv6' : 'ip';
+      host.onDatagram = (data, from) => socket.emit('message', data, { address: from[key], port });
       process.nextTick(bound);
     },
     setRecvBufferSize() {},
@@ -105,17 +112,30 @@ function createUdpSocket(host: Host) {
   });
 }
 
+/** The key of a listener. One of IPv4 gets no connection to the IPv6 address of its host. */
+function listenerOf(ip: string, port: number): number {
+  return net.isIPv6(ip) ? 65_536 + port : port;
+}
+
 function createServer(host: Host, _options: unknown, accept: (stream: Duplex) => void) {
-  let bound = 0;
-  return Object.assign(new EventEmitter(), {
-    listen({ port }: { port: number }, listening: Callback) {
-      bound = port;
-      host.listeners.set(port, (socket) => accept(new TcpStream(true).attach(socket)));
+  const server = new EventEmitter();
+  let [bound, key] = [0, 0];
+  return Object.assign(server, {
+    listen({ host: ip, port }: { host: string; port: number }, listening: Callback) {
+      [bound, key] = [port, listenerOf(ip, port)];
+      // Any IPv6 address can be bound, as with `ip_nonlocal_bind`.
+      const isForeign = net.isIPv4(ip) && ip !== '0.0.0.0' && ip !== host.ip;
+      const code = isForeign ? 'EADDRNOTAVAIL' : host.listeners.has(key) && 'EADDRINUSE';
+      if (code) {
+        process.nextTick(() => server.emit('error', Object.assign(new Error(`listen ${code} ${ip}`), { code })));
+        return;
+      }
+      host.listeners.set(key, (socket) => accept(new TcpStream(true).attach(socket)));
       process.nextTick(listening);
     },
     address: () => ({ port: bound }),
     close(closed: Callback) {
-      host.listeners.delete(bound);
+      host.listeners.delete(key);
       process.nextTick(closed);
     },
   });
@@ -129,7 +149,7 @@ function connect(host: Host, { host: ip, port }: { host: string; port: number })
     else if (stream.destroyed) host.write(() => socket.close());
     else stream.attach(socket).emit('connect');
   };
-  if (to) host.write(() => host.connect(to, port, () => !stream.destroyed, done));
+  if (to) host.write(() => host.connect(to, listenerOf(ip, port), () => !stream.destroyed, done));
   return stream;
 }
 
