@@ -5,7 +5,7 @@ import { oneAtATime } from '../../src/backend/adapter.node.js';
 import { REAL_TIMERS } from '../../src/base/frozen-timers.js';
 import { PLATFORM_CLOCK } from '../../src/base/io-clock.js';
 import type { Cluster } from '../../src/index.js';
-import { createElection, type Election } from '../../src/modules/election/index.js';
+import { createElection, type Election, type Lease } from '../../src/modules/election/index.js';
 import { createLocks, type Locks } from '../../src/modules/lock/index.js';
 import { once } from '../../src/modules/schedule/index.js';
 import { createStore, type Store } from '../../src/modules/store/store.js';
@@ -279,4 +279,44 @@ test('locks work beside many stores on a serial connection', async () => {
   const names = ['x', 'y', 'z'];
   expect(await done(Promise.all(names.map((name) => locks.withLock(name, () => name))))).toEqual(names);
   expect(world.errors).toEqual([]);
+});
+
+describe('after a blocked event loop', () => {
+  /** Moves the clock, and runs no timer. */
+  function block(ms: number): void {
+    const now = performance.now.bind(performance);
+    vi.spyOn(performance, 'now').mockImplementation(() => now() + ms);
+  }
+
+  test('throwIfAborted() throws for a lock that has expired', async () => {
+    const { locks } = await withLocks(true);
+    const { signal } = await done(locks[0].acquire('x'));
+    signal.throwIfAborted();
+    block(3000);
+    expect(() => signal.throwIfAborted()).toThrow('lock x was lost');
+    expect(signal.aborted).toBe(true);
+  });
+
+  test('withLock writes nothing once its lock has expired', async () => {
+    const { locks, stores } = await withLocks(true);
+    const edit = locks[0].withLock('x', (_token, signal) => {
+      block(3000);
+      signal.throwIfAborted();
+      return stores[0].set('stale', 1);
+    });
+    await expect(done(edit)).rejects.toMatchObject({ code: 'ERR_LOCK_LOST' });
+    expect(stores[0].keys()).toEqual([]);
+  });
+
+  test('throwIfAborted() throws for a lease that has expired', async () => {
+    const { leader } = await withElection(true);
+    const { signal } = leader.lease as Lease;
+    const lost = vi.fn();
+    leader.on('lost', lost);
+    signal.throwIfAborted();
+    block(500);
+    expect(() => signal.throwIfAborted()).toThrow('the leadership is over');
+    await pass(100);
+    expect(lost).toHaveBeenCalledOnce();
+  });
 });

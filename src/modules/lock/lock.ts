@@ -2,10 +2,12 @@
 
 import { GossipError } from '../../base/errors.js';
 import type { MemberId } from '../../index.js';
+import { leaseSignal } from '../quorum/lease-signal.js';
 
 /** The part of `Locks` that a lock uses. */
 export interface LockOwner {
   remainingMs(claim: number): number;
+  expire(): void;
   extend(claim: number): Promise<void>;
   release(claim: number): Promise<void>;
 }
@@ -22,6 +24,7 @@ export class Lock implements AsyncDisposable {
   readonly #owner: LockOwner;
   readonly #claim: number;
   readonly #lost = new AbortController();
+  readonly #signal = leaseSignal(this.#lost, () => this.#owner.expire());
   #released: Promise<void> | undefined;
 
   /** @internal Use `Locks.acquire`. */
@@ -42,10 +45,11 @@ export class Lock implements AsyncDisposable {
   /**
    * Aborts with `ERR_LOCK_LOST` when the lock is lost, or ended by `close()` or `leave()`. It does
    * not abort at {@link release}, or while this member is still waiting to learn from the voters
-   * whether the lock was lost (see {@link remainingMs}).
+   * whether the lock was lost (see {@link remainingMs}). After a pause it aborts late, unless you
+   * call its `throwIfAborted()`, which reads the clock.
    */
   get signal(): AbortSignal {
-    return this.#lost.signal;
+    return this.#signal;
   }
 
   /**
