@@ -21,6 +21,7 @@ interface RefutationContext extends Context {
   readonly health: LocalHealth;
   readonly members: MemberLookup & Pick<Members, 'renewSelf' | 'updateSelf'>;
   readonly updates: { addState(row: MemberRow, by: MemberId): void; retract(): void };
+  readonly returns: { refuted(): void };
   readonly suspicion: { restart(): void };
   readonly goRules: { metadataChanged(): void } | undefined;
   readonly leaves: { readonly host: { receive(event: { kind: 'close' }): void } | undefined };
@@ -147,6 +148,7 @@ export class Refutation {
         this.context.drop('idConflicts', `${address} uses this member's id ${self.id}`);
       }
       this.#renew('alive');
+      if (state === 'suspect') this.context.returns.refuted();
     }
   }
 }

@@ -1,11 +1,12 @@
 /**
  * The native servers in the member table that are in doubt (see `doubts.ts`). A doubt begins with a failed probe or
- * the server's death, unless it has refused a connection since we last heard it. We dial it from its death on.
+ * the server's death, unless it has refused a connection since we last heard it. We dial it from its death on. A server
+ * that returns, or that we meet late, is in doubt until its broadcasts are accounted for (`broadcast/returns.ts`).
  *
  * | the doubt ends when | a loss is reported |
  * |---|---|
- * | the server returns | no, because links and the tree report what was missed |
- * | its address refuses, or the seed drops it once it is dead | if a probe or a dial has found it silent |
+ * | the server has returned, and its broadcasts are accounted for | no, because links and the tree report what was missed |
+ * | its address refuses, or the seed drops it once it is dead | if a probe or a dial has found it silent, or it had just returned |
  * | it leaves | unless it had left before we found it silent |
  * | a successor has its address | if the silence began before that one started, or we were apart within 5 s of that |
  * | a new process has its id | yes |
@@ -19,17 +20,30 @@
 import type { MemberId } from '../../base/member-id.js';
 import { isBehindDatabase, sharesPart } from '../addresses.js';
 import type { Pings } from '../failure/pings.js';
-import { checkDropped, DIAL_MS, type Doubt, type DoubtContext, incarnationMs, isListed, SKEW_MS } from './doubt.js';
+import {
+  checkDropped,
+  DIAL_MS,
+  type Doubt,
+  type DoubtContext,
+  incarnationMs,
+  isListed,
+  namesHeads,
+  SKEW_MS,
+} from './doubt.js';
 import type { Opinion } from './members.js';
 import { isActive, type MemberRow } from './row.js';
 
 /** The pause between dials is the silence divided by this. Source: it grows from 15 minutes on, and three days take 200. */
 const SILENCE_PER_PAUSE = 30;
 
+/** What a server has returned from. */
+export type Absence = 'suspect' | 'dead' | 'unknown';
+
 export interface ServersContext extends DoubtContext {
   readonly pings: Pick<Pings, 'pingDead'>;
   readonly health: { readonly score: number };
   readonly pausedUntilMs: number;
+  readonly returns: { ask(row: MemberRow, from: Absence, isOpen: () => boolean): void };
 }
 
 interface Owner {
@@ -41,6 +55,10 @@ interface Owner {
 interface ServerDoubt extends Doubt {
   readonly row: MemberRow;
   isDialled?: true;
+  /** Set if the doubt began with a return. */
+  readonly from?: Absence;
+  /** The server has returned, and has not been silent since. */
+  isBack?: boolean;
 }
 
 export class DoubtedServers {
@@ -54,6 +72,8 @@ export class DoubtedServers {
   readonly #apartUntilMs = new WeakMap<MemberRow, number>();
   /** The servers that a seed has listed. */
   readonly #listed = new WeakSet<MemberRow>();
+  /** The sender of the latest packet from outside the table. */
+  stranger: MemberId | undefined;
 
   constructor(
     private readonly context: ServersContext,
@@ -66,13 +86,14 @@ export class DoubtedServers {
   }
 
   isSilentAt(address: string): boolean {
-    return this.#at(address).some(({ silentMs }) => silentMs !== undefined);
+    return this.#at(address).some(({ silentMs, isBack }) => silentMs !== undefined && !isBack);
   }
 
   refused(address: string): void {
     const { members, nowMs } = this.context;
     for (const row of members.atAddress(address)) this.#endedMs.set(row, nowMs);
-    for (const doubt of this.#at(address)) this.#end(doubt);
+    // The dial may be from before the return. If the server has ended, the dial at its death is refused too.
+    for (const doubt of this.#at(address)) if (!doubt.isBack) this.#end(doubt);
   }
 
   /** A server's row is new, or has a new state or incarnation. */
@@ -84,8 +105,28 @@ export class DoubtedServers {
     else if (row.state === 'alive') {
       if (previous === 'unknown' ? this.#wasMetLate(row) : previous !== 'alive')
         this.#apartUntilMs.set(row, this.context.nowMs);
-      this.#responded(row);
+      this.#responded(row, this.#absence(row, previous));
     }
+  }
+
+  /** We know of the broadcasts that a server accepted before its return, or its neighbors will tell us of a loss. */
+  accounted(row: MemberRow): void {
+    if (this.#open.get(row.id)?.isBack) this.#open.delete(row.id);
+  }
+
+  /** What a server that is alive has returned from, if it may have accepted broadcasts meanwhile. */
+  #absence(row: MemberRow, previous: string): Absence | undefined {
+    const { context } = this;
+    const own = this.#open.get(row.id);
+    if (row.dialect !== 'native' || sharesPart(row.address, context.self.address)) return undefined;
+    if (previous === 'unknown') {
+      // A stale table may name a server that ended long ago, and so may a packet that waited while we were paused.
+      const isPresent = row.id === this.stranger && context.nowMs >= context.pausedUntilMs;
+      return isPresent && this.#wasMetLate(row) ? 'unknown' : undefined;
+    }
+    // A dead server without a doubt has ended, so this is a new process with its id.
+    if (!own && previous !== 'suspect') return undefined;
+    return previous === 'dead' ? 'dead' : (own?.from ?? 'suspect');
   }
 
   /** Whether we both had been running for a while when we met. */
@@ -149,8 +190,10 @@ export class DoubtedServers {
   #doubt(row: MemberRow, silentMs: number | undefined): void {
     const { context } = this;
     const { members, self } = context;
+    const open = this.#open.get(row.id);
+    if (open) open.isBack = false;
     // Our predecessor at this address ended before we started.
-    if (row.dialect !== 'native' || this.#open.has(row.id) || sharesPart(row.address, self.address)) return;
+    if (row.dialect !== 'native' || open || sharesPart(row.address, self.address)) return;
     if (Math.ceil(this.#endedMs.get(row) ?? Number.NEGATIVE_INFINITY) >= row.lastReceivedMs) return;
     context.assert(members.get(row.id) === row, 'a server in doubt is in the member table');
     const doubt = { row, address: row.address, silentMs };
@@ -173,18 +216,25 @@ export class DoubtedServers {
   /** If it had left before we found it silent, only the news was late. */
   #left(row: MemberRow): void {
     const doubt = this.#open.get(row.id);
-    if (doubt) this.#end(doubt, incarnationMs(this.context, row) >= (doubt.silentMs ?? Number.NEGATIVE_INFINITY));
+    // An older server cannot name its heads, but it was reachable for its hand-off.
+    if (doubt?.isBack && !namesHeads(row)) this.#end(doubt, false);
+    else if (doubt) this.#end(doubt, incarnationMs(this.context, row) >= (doubt.silentMs ?? Number.NEGATIVE_INFINITY));
   }
 
-  #responded(row: MemberRow): void {
+  #responded(row: MemberRow, from: Absence | undefined): void {
+    const { nowMs, returns } = this.context;
     this.#endedMs.delete(row);
     const own = this.#open.get(row.id);
-    if (own) {
-      this.#open.delete(row.id);
+    this.#open.delete(row.id);
+    if (own && !own.isBack) {
       this.#returned.set(row, row.incarnation);
-      this.owner.returned(row, own.silentMs ?? this.context.nowMs);
+      this.owner.returned(row, own.silentMs ?? nowMs);
     }
     for (const doubt of this.#at(row.address)) this.#replaced(doubt, row);
+    if (!from) return;
+    const doubt = { row, address: row.address, silentMs: own?.silentMs ?? nowMs, from, isBack: true };
+    this.#open.set(row.id, doubt);
+    returns.ask(row, from, () => this.#isOpen(doubt));
   }
 
   /**

@@ -231,7 +231,7 @@ test('refutes with a new incarnation only for a current accusation', () => {
     suspicion: { restart() {} },
   });
   const members = Object.assign(context.members, { renewSelf: () => told.push('renewed'), updateSelf() {} });
-  const refutation = new Refutation(Object.assign(context, { members }));
+  const refutation = new Refutation(Object.assign(context, { members, returns: { refuted() {} } }));
   refutation.onOpinion({ incarnation: hlcAt(0), state: 'suspect' }, idOf(1));
   expect(told.splice(0)).toEqual(['renewed', 'news']);
   refutation.onOpinion({ incarnation: hlcAt(0) - 1n, state: 'suspect' }, idOf(1));

@@ -197,6 +197,13 @@ const packet: fc.Arbitrary<NativePacket> = fc.oneof(
     messages: fc.array(fc.record({ ...gossiped, previous: time }), { maxLength: 5 }),
   }),
   fc.record({ type: type('receipt'), from: id, isRequest: fc.boolean(), number: u32, packets: u32 }),
+  fc.record({
+    type: type('heads'),
+    from: id,
+    kind: fc.constantFrom('request' as const, 'response' as const, 'early' as const),
+    incarnation: time,
+    messages: fc.array(fc.record(name), { maxLength: 50 }),
+  }),
   fc.record({ type: type('ended'), from: id, id, address: fc.string() }),
   fc.record({ type: type('gone'), from: id, messages: fc.array(fc.record(name), { maxLength: 50 }) }),
   fc.record({ type: type('direct'), from: id, isBare: fc.boolean(), frames: fc.uint8Array({ maxLength: 200 }) }),
