@@ -308,6 +308,20 @@ describe('after a blocked event loop', () => {
     expect(stores[0].keys()).toEqual([]);
   });
 
+  test('throwIfAborted() throws for a job that lost its lock', async () => {
+    const { locks } = await withLocks(true);
+    const started = new Promise<AbortSignal>((resolve) =>
+      once(locks[0], 'job', '* * * * * *', ({ signal }) => {
+        resolve(signal);
+        return pause(100);
+      }),
+    );
+    const signal = await done(started);
+    signal.throwIfAborted();
+    block(3000);
+    expect(() => signal.throwIfAborted()).toThrow('was lost');
+  });
+
   test('throwIfAborted() throws for a lease that has expired', async () => {
     const { leader } = await withElection(true);
     const { signal } = leader.lease as Lease;

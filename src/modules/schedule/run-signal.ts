@@ -1,10 +1,12 @@
 /** The signal of a run, which also knows whether a blocked event loop made it abort. */
 import { whenAborted } from '../../base/drive.js';
 import type { Clock } from '../../index.js';
+import { leaseSignal } from '../quorum/lease-signal.js';
 
 export class RunSignal {
   /** The lock was lost right after this process was blocked or paused for a third of its session. */
   wasBlocked = false;
+  readonly signal: AbortSignal;
   readonly #controller = new AbortController();
   readonly #stops: (() => void)[] = [];
   #cancelTick = () => {};
@@ -17,6 +19,7 @@ export class RunSignal {
     lost: AbortSignal,
     stopped: AbortSignal,
   ) {
+    this.signal = leaseSignal(this.#controller, () => lost.throwIfAborted());
     this.#tickMs = clock.now();
     this.#tick();
     for (const source of [lost, stopped]) {
@@ -30,10 +33,6 @@ export class RunSignal {
       if (source.aborted) abort();
       else this.#stops.push(whenAborted(source, abort));
     }
-  }
-
-  get signal(): AbortSignal {
-    return this.#controller.signal;
   }
 
   /** The run has ended. */
