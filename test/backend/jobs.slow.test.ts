@@ -359,6 +359,44 @@ describe('overdue schedules', () => {
   });
 });
 
+describe('failing schedules', () => {
+  const failing = ({ cluster }: Locks) => cluster.health().reasons.filter((reason) => reason.includes('failing'));
+  const NAMED = [expect.stringContaining('schedule "locks/job" is failing')];
+
+  test('a job that throws is named until a run succeeds', async () => {
+    let isBroken = true;
+    const locks = await job('*/5 * * * * *', {}, () => isBroken && Promise.reject(new Error('no worker'))).start();
+    for (await until(31); Date.now() < START_MS + 50_000; await pass(1000))
+      expect([locks.cluster.health().ready, failing(locks)]).toEqual([true, NAMED]);
+    isBroken = false;
+    await until(57);
+    expect(failing(locks)).toEqual([]);
+  });
+
+  test('a rare job is named until its next run has ended', async () => {
+    let runs = 0;
+    const run = () => (runs++ === 0 ? Promise.reject(new Error('no worker')) : pass10s());
+    const pass10s = () => new Promise((resolve) => setTimeout(resolve, 10_000));
+    const locks = await job('30 */2 * * * *', {}, run).start();
+    await until(155);
+    expect([runs, failing(locks)]).toEqual([2, NAMED]);
+    await until(165);
+    expect(failing(locks)).toEqual([]);
+  });
+
+  test('a failure ends when another replica has taken over', async () => {
+    let runs = 0;
+    const { start } = job('30 */2 * * * *', {}, () => runs++ === 0 && Promise.reject(new Error('no worker')));
+    const first = await start(100);
+    await until(100);
+    const second = await start();
+    await until(145);
+    expect(failing(first)).toEqual(NAMED);
+    await until(160);
+    expect([second.cluster.stats()['schedule.started'], failing(first), failing(second)]).toEqual([1, [], []]);
+  });
+});
+
 describe('a new replica with stores', () => {
   async function besideOld() {
     const old = await world.start();

@@ -1,12 +1,14 @@
 /**
- * Finds overdue schedules for `health()`. It compares the timetable with the runs that are known to have started, so
- * it does not depend on why one did not start, or on the schedule's loop.
+ * Finds overdue and failing schedules for `health()`. It compares the timetable with the runs that are known to have
+ * started, so it does not depend on why one did not start, or on the schedule's loop.
  */
 import type { Locks } from '../lock/index.js';
 import type { Timetable } from './timetable.js';
 
 /** How long after `graceMs` a member may learn of another's run. Source: guess, a late claim and the next query. */
 const NOTICE_MS = 2000;
+/** How long a failure counts although others have run since. Source: guess, above both examinations of `doctor`. */
+const FAILURE_MS = 60_000;
 const NAMES_MAX = 20;
 
 /** How far the runs of one schedule have got, on any member. */
@@ -14,6 +16,10 @@ export class Progress {
   /** The token of the schedule's lock when a firing last counted. Firings are skipped while that holder stays. */
   #heldToken: number | undefined;
   #claimedMs = 0;
+  /** When this member's latest run threw, if it did. */
+  #failedMs: number | undefined;
+  /** The value of `dueMs` after this member's latest run. Only the runs of others move `dueMs` beyond it. */
+  #ownDueMs = 0;
 
   /** @param dueMs - the first firing after the latest one that is known to have started. */
   constructor(
@@ -26,6 +32,24 @@ export class Progress {
 
   get isOverdue(): boolean {
     return this.now() > this.dueMs + this.graceMs + NOTICE_MS;
+  }
+
+  /** Members do not know how the runs of others ended, so the one that ran last reports a failure. */
+  get isFailing(): boolean {
+    if (this.#failedMs === undefined) return false;
+    return this.dueMs === this.#ownDueMs || this.now() < this.#failedMs + FAILURE_MS;
+  }
+
+  /** This member has started the run of a firing. */
+  started(atMs: number): void {
+    this.advance(atMs);
+    this.#ownDueMs = this.dueMs;
+  }
+
+  /** A run on this member has ended without being interrupted. */
+  ended(hasThrown: boolean): void {
+    this.#failedMs = hasThrown ? this.now() : undefined;
+    this.#ownDueMs = this.dueMs;
   }
 
   /** No firing up to this time is awaited any more. */
@@ -52,13 +76,22 @@ export class Progress {
   }
 }
 
-/** Returns one reason for all overdue schedules, or none. */
-export function describeOverdue(schedules: Iterable<Progress>): string[] {
-  const overdue = [...schedules].filter(({ isOverdue }) => isOverdue);
-  if (overdue.length === 0) return [];
-  const names = overdue.slice(0, NAMES_MAX).map(({ name }) => `"${name}"`);
-  const rest = overdue.length > NAMES_MAX ? ` and ${overdue.length - NAMES_MAX} more` : '';
-  const subject = overdue.length > 1 ? `schedules ${names.join(', ')}${rest} are` : `schedule ${names[0]} is`;
-  const since = new Date(Math.min(...overdue.map(({ dueMs }) => dueMs))).toISOString();
-  return [`${subject} overdue since ${since}, until the next run starts; search the replicas' logs for the name`];
+/** Returns one reason for all overdue schedules, and one for all that fail. */
+export function describeProblems(schedules: Iterable<Progress>): string[] {
+  const all = [...schedules];
+  const overdue = all.filter(({ isOverdue }) => isOverdue);
+  const failing = all.filter(({ isFailing }) => isFailing);
+  const problems: string[] = [];
+  if (overdue.length > 0) {
+    const since = new Date(Math.min(...overdue.map(({ dueMs }) => dueMs))).toISOString();
+    problems.push(`${subjectOf(overdue)} overdue since ${since}, until the next run starts`);
+  }
+  if (failing.length > 0) problems.push(`${subjectOf(failing)} failing: the latest run on this member threw`);
+  return problems.map((problem) => `${problem}; search the replicas' logs for the name`);
+}
+
+function subjectOf(schedules: readonly Progress[]): string {
+  const names = schedules.slice(0, NAMES_MAX).map(({ name }) => `"${name}"`);
+  const rest = schedules.length > NAMES_MAX ? ` and ${schedules.length - NAMES_MAX} more` : '';
+  return schedules.length > 1 ? `schedules ${names.join(', ')}${rest} are` : `schedule ${names[0]} is`;
 }
