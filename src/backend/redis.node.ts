@@ -206,7 +206,9 @@ async function connect(url: ServerUrl, Driver: RedisDriver, options: ConnectOpti
   // The driver's own option would go on with database 0 after an error.
   if (Number(url.database) > 0) await client.select(url.database).catch(failAtStart);
   // These keys do not exist. A replica refuses any write, and Redis Cluster refuses keys of two slots.
-  await client.del('isogossip:probe-a', 'isogossip:probe-b').catch(failAtStart);
+  await client
+    .del('isogossip:probe-a', 'isogossip:probe-b')
+    .catch((error) => NO_WRITES.test(convert(error).message) || failAtStart(error));
   watch(client);
 
   const failScript = (error: unknown): never => {

@@ -95,6 +95,19 @@ test('a full Redis refuses records, and replicas still meet', async () => {
   await expect.poll(() => reasons(a), SOON).toBe('');
 });
 
+test('the relay returns while Redis refuses all writes', async () => {
+  const server = await start();
+  const [a, b] = await startPair(server.url);
+  await server.call('config', 'set', 'min-replicas-to-write', '1');
+  await expect.poll(() => reasons(a), SOON).toMatch(/NOREPLICAS/);
+  await server.call('client', 'kill', 'type', 'pubsub');
+  const isListening = async () => String(await server.call('client', 'list', 'type', 'pubsub')).match(/^id=/gm)?.length;
+  await expect.poll(isListening, SOON).toBe(2);
+  await expect.poll(() => a.request(b.id, echo, 'hello', { timeoutMs: 1000 }), SOON).toBe('hello');
+  await server.call('config', 'set', 'min-replicas-to-write', '0');
+  await expect.poll(() => reasons(a), SOON).not.toMatch(/NOREPLICAS/);
+});
+
 test('Redis must report room for a large copy', async () => {
   const server = await start();
   const database = await connect(server.url);
