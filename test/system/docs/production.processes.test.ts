@@ -147,6 +147,12 @@ test('the unit of systemd gives the service what it reads', () => {
   expectVariables([...given].map(([, name]) => name));
 });
 
+test('the unit of systemd never reaches the start limit', () => {
+  const pauseS = Number(/^RestartSec=(\d+)$/m.exec(textOf('examples/systemd/shop.service'))?.[1]);
+  // By default, systemd refuses a sixth start within 10 s.
+  expect(5 * pauseS).toBeGreaterThanOrEqual(10);
+});
+
 const VERIFIER = '/usr/bin/systemd-analyze';
 test.runIf(existsSync(VERIFIER))('the unit of systemd has only settings that systemd knows', async () => {
   const { stderr } = await run(VERIFIER, ['verify', `${ROOT}examples/systemd/shop.service`]);
