@@ -20,7 +20,8 @@ const http = Bun.serve({
   port: Number(process.env.PORT ?? 3000),
   websocket: server.websocket,
   fetch(request, bun) {
-    if (new URL(request.url).pathname.startsWith('/gossip')) return server.fetch(request, bun);
+    // A health probe may have no Host, and its URL is then only a path.
+    if (new URL(request.url, 'http://localhost').pathname.startsWith('/gossip')) return server.fetch(request, bun);
     const headers = new Headers(isStopping ? { connection: 'close' } : {});
     return isRefusing ? new Response(null, { status: 503, headers }) : new Response('your page\n', { headers });
   },

@@ -101,6 +101,14 @@ test('a closing or closed gateway responds with 503', async () => {
   expect(await handshake(port)).toBe(503);
 });
 
+test('fetch takes a URL that is only a path', async () => {
+  const { server } = await start();
+  const statusOf = (url: string, headers = {}) =>
+    server.fetch({ url, headers: new Headers(headers) } as Request).status;
+  expect(['/gossip/ready?a', '//a/gossip/ready', '//'].map((url) => statusOf(url))).toEqual([200, 404, 404]);
+  expect(statusOf('/gossip', { upgrade: 'websocket' })).toBe(426);
+});
+
 test('a new server takes the path of a closed one', async () => {
   const http = createServer((_request, response) => response.end());
   const { server } = await start();

@@ -1,4 +1,5 @@
 /** The manual's shutdown recipes as printed, on Node, Bun and Deno, with HTTP requests that are calling a service. */
+import { once } from 'node:events';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { Agent, get } from 'node:http';
 import { createConnection } from 'node:net';
@@ -109,6 +110,14 @@ describe.for(recipesOn({ ...RUNTIMES, ...OLD_RUNTIMES }))(
       expect(await open.response, program.printed).toMatch(finished);
       expect(await program.ended, program.printed).toBe(0);
       await expect.poll(() => changes, WAIT).toEqual(['left']);
+    });
+
+    test('responds to a probe that has no Host', async (context) => {
+      const { port } = await start(recipe, context);
+      const socket = createConnection(port, '127.0.0.1');
+      context.onTestFinished(() => void socket.destroy());
+      socket.write(`GET ${isPlain ? '' : '/gossip'}/ready HTTP/1.0\r\n\r\n`);
+      context.expect(String(await once(socket, 'data'))).toMatch(/^HTTP\S+ 200/);
     });
 
     test('serves on after SIGTERM, while its readiness fails', async (context) => {
