@@ -1,12 +1,14 @@
 /**
- * Reads cluster keys from a file, in the format of the CLI's `--key-file`: one hexadecimal key per
- * line. The first key encrypts, and all keys decrypt. Error messages never contain a key.
+ * Reads cluster keys from a file, in the format of the CLI's `--key-file`: hexadecimal keys, usually
+ * one per line. The first key encrypts, and all keys decrypt. Error messages never contain a key.
  */
+import { Buffer } from 'node:buffer';
 import { readFileSync, statSync, unwatchFile, watchFile } from 'node:fs';
 import process from 'node:process';
 import { errorMessage, GossipError } from '../base/errors.js';
 import { checkKind, checkPath, type Kinds, readOptions } from '../base/read-options.js';
 import { unref } from '../base/unref.js';
+import { isBase64Key } from './base64-key.js';
 
 /** Options of {@link parseKeys}, {@link readKeyFile} and {@link watchKeyFile}. */
 export interface KeyFileOptions {
@@ -31,7 +33,7 @@ const DIGITS = { 'aes-gcm': [32, 48, 64], secretbox: [64] };
 const POLL_MS = 1000;
 
 /**
- * Parses hexadecimal keys, one per line. Blank lines and white space are ignored.
+ * Parses hexadecimal keys that are separated by line breaks, other white space or commas.
  * @throws GossipError `ERR_KEY` if there is no key, or a key has the wrong length or a character
  *   that is not a hexadecimal digit.
  * @example
@@ -50,19 +52,29 @@ export function parseKeys(text: string, options: KeyFileOptions = {}): Uint8Arra
   if (typeof text !== 'string') throw invalid(source, 'expected a string of hexadecimal keys');
   const digits = DIGITS[cipher];
   const expected = `a key for ${cipher} has ${digits.join(' or ')} hexadecimal digits`;
-  const lines = text.split(/\r\n?|\n/);
-  const keys = lines.flatMap((line, index) => {
-    // This also removes a byte-order mark.
-    const key = line.replace(/\s/g, '');
-    if (key === '') return [];
-    const place = lines.length > 1 ? `${source}, line ${index + 1}` : source;
-    const wrong = key.search(/[^\da-f]/i);
-    if (wrong >= 0) throw invalid(place, `character ${wrong + 1} is not a hexadecimal digit; ${expected}`);
-    if (!digits.includes(key.length)) throw invalid(place, `it has ${key.length} digits; ${expected}`);
-    return [Uint8Array.from(key.match(/../g) ?? [], (byte) => Number.parseInt(byte, 16))];
+  // Many environment files cannot hold a line break, and keep its escape.
+  const lines = text.split(/\r\n?|\n|\\n/);
+  const keys = lines.flatMap((line, lineIndex) => {
+    // A byte-order mark counts as white space.
+    const words = line.match(/[^\s,]+/g) ?? [];
+    return words.map((key, index) => {
+      const place = [source, lines.length > 1 && `line ${lineIndex + 1}`, words.length > 1 && `key ${index + 1}`];
+      const problem = problemOf(key, digits);
+      if (problem) throw invalid(place.filter(Boolean).join(', '), `${problem}; ${expected}`);
+      return Uint8Array.from(key.match(/../g) ?? [], (byte) => Number.parseInt(byte, 16));
+    });
   });
   if (keys.length === 0) throw invalid(source, `there is no key; ${expected}; create one with "npx isogossip keygen"`);
   return keys;
+}
+
+function problemOf(key: string, digits: readonly number[]): string | undefined {
+  if (isBase64Key(key)) return 'it looks like base64; convert it with "base64 -d | xxd -p -c 32"';
+  const wrong = key.search(/[^\da-f]/i);
+  if (wrong >= 0) return `character ${wrong + 1} is not a hexadecimal digit`;
+  if (digits.includes(key.length)) return undefined;
+  const isTwo = digits.some((first) => digits.includes(key.length - first));
+  return `it has ${key.length} digits${isTwo ? ', like two keys without a line break between them' : ''}`;
 }
 
 /**
@@ -85,7 +97,7 @@ export function readKeyFile(path: string, options: KeyFileOptions = {}): Uint8Ar
     bytes = readFileSync(path);
   } catch (cause) {
     // The cause is left out too, because it repeats the path.
-    if (/^[\s,"']*[\da-f]{32}[\da-f\s,"']*$/i.test(path))
+    if (/^[\s,"']*[\da-f]{32}[\da-f\s,"']*$/i.test(path) || isBase64Key(path))
       throw invalid(source, 'it looks like a key; it must be the path of a file that contains the key');
     const [why] = errorMessage(cause).split(', ');
     const isDenied = (cause as { code?: unknown }).code === 'EACCES';
@@ -101,7 +113,8 @@ export function readKeyFile(path: string, options: KeyFileOptions = {}): Uint8Ar
 /**
  * Calls `onKeys` each time a key file changes, so that keys can be rotated without a restart. It
  * polls once a second, which also detects a replaced Kubernetes secret, and retries a failed read
- * once a second. It does not keep the process alive.
+ * once a second. It does not keep the process alive. A new key is refused if one of its halves is a
+ * present key, because `cat` has then joined two files without a line break.
  * @returns a function that stops watching.
  * @example
  * ```ts
@@ -127,12 +140,17 @@ export function watchKeyFile(
   let reported: string | undefined;
   let stopped = false;
   let hasLoaded = false;
+  let running = keysIfValid(path, rest);
   const load = async () => {
     clearTimeout(retry);
     if (stopped) return;
     hasLoaded = true;
     try {
-      await onKeys(readKeyFile(path, rest));
+      const keys = readKeyFile(path, rest);
+      const read = keys.map(toHex);
+      checkNotGlued(read, running, `${rest.source ?? 'key file'} ${path}`);
+      await onKeys(keys);
+      running = read;
       reported = undefined;
     } catch (error) {
       clearTimeout(retry);
@@ -154,6 +172,27 @@ export function watchKeyFile(
     clearTimeout(retry);
     unwatchFile(path, reload);
   };
+}
+
+function keysIfValid(path: string, options: KeyFileOptions): string[] {
+  try {
+    return readKeyFile(path, options).map(toHex);
+  } catch {
+    return [];
+  }
+}
+
+function toHex(key: Uint8Array): string {
+  return Buffer.from(key).toString('hex');
+}
+
+/** Two keys of 16 bytes without a separator read as a valid key of 32 bytes. @throws GossipError `ERR_KEY` */
+function checkNotGlued(keys: readonly string[], running: readonly string[], source: string): void {
+  const halves = keys.flatMap((key) =>
+    running.includes(key) ? [] : [key.slice(0, key.length / 2), key.slice(key.length / 2)],
+  );
+  if (halves.some((half) => running.includes(half)))
+    throw invalid(source, 'half of a new key is a present key; put a line break between the two keys');
 }
 
 function versionOf(path: string): string {

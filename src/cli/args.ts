@@ -3,6 +3,7 @@
  * opened here. Every mistake is reported in one line, before anything starts.
  */
 import { parseArgs } from 'node:util';
+import { hidePassword } from '../base/read-options.js';
 import { GossipError, type Preset } from '../index.js';
 import { type Environment, readSeeds, readVariable, VARIABLES } from '../server/environment.node.js';
 import { readKeys } from './keys.js';
@@ -76,7 +77,12 @@ export const OPTIONS = {
     help: 'compress only payloads of at least this size (default 256)',
   },
   bearer: { type: 'string', value: 'TOKEN', help: 'bearer token that the http transport sends and requires' },
-  tag: { type: 'string', multiple: true, value: 'T', help: 'tag that broadcasts can target; repeatable' },
+  tag: {
+    type: 'string',
+    multiple: true,
+    value: 'T',
+    help: 'tag that broadcasts can target; repeatable, or a list with commas',
+  },
   meta: {
     type: 'string',
     multiple: true,
@@ -182,9 +188,9 @@ export function readArgs(argv: readonly string[], environment: Environment = {})
     path: values.path ?? '/gossip',
     codec: oneOf('codec', values.codec, ['msgpack', 'msgpack-raw', 'json'] as const) ?? 'msgpack',
     keys,
-    tags: values.tag ?? [],
+    tags: listOf(values.tag),
     metadata: Object.fromEntries((values.meta ?? []).map(metadataEntry)),
-    echoTypes: (values.echo ?? []).map((text) => messageType('echo', text)),
+    echoTypes: listOf(values.echo).map((text) => messageType('echo', text)),
     json: values.json ?? false,
     ...(advertise !== undefined && { advertise }),
     ...(defaultPort !== undefined && { defaultPort }),
@@ -215,8 +221,9 @@ function readGatewayFlags(values: ReturnType<typeof parse<typeof OPTIONS>>['valu
     return undefined;
   }
   if (values.expose && values['expose-all']) throw bad('pass either --expose or --expose-all');
-  if (values.expose?.includes('*')) throw bad('--expose has no wildcards; name each type, or pass --expose-all');
-  const types = values['expose-all'] ? '*' : values.expose?.map((text) => messageType('expose', text));
+  const exposed = values.expose && listOf(values.expose);
+  if (exposed?.includes('*')) throw bad('--expose has no wildcards; name each type, or pass --expose-all');
+  const types = values['expose-all'] ? '*' : exposed?.map((text) => messageType('expose', text));
   const missing = [
     !values['allow-anonymous'] && '--allow-anonymous, because it has no login and admits everybody',
     !types && '--expose TYPE for each type that leaves may use, or --expose-all if you trust them like servers',
@@ -292,9 +299,14 @@ export function forShell(message: string): string {
   });
 }
 
-/** The message may quote an argument, so a URL's credentials are hidden. */
+/** The message may quote an argument, so keys and a URL's credentials are hidden. */
 export function bad(message: string): GossipError {
-  return new GossipError('ERR_OPTION', message.replace(/:\/\/\S*@/g, '://***@'));
+  return new GossipError('ERR_OPTION', message.replace(/[^"]+/g, hidePassword).replace(/[\da-f]{32,}/gi, '***'));
+}
+
+/** The values of a repeatable option, each of which may be a list with commas. Empty ones stay, to be refused. */
+export function listOf(values: readonly string[] = []): string[] {
+  return values.flatMap((text) => text.split(',')).map((one) => one.trim());
 }
 
 export function oneOf<const T extends string>(
@@ -320,8 +332,14 @@ function messageType(name: string, text: string): number | string {
 
 function metadataEntry(text: string): [string, unknown] {
   const at = text.indexOf('=');
-  if (at < 1) throw bad(`--meta takes KEY=VALUE, not "${text}"`);
-  return [text.slice(0, at), metadataValue(text.slice(at + 1))];
+  const [key, typed] = [text.slice(0, at).trim(), text.slice(at + 1).trim()];
+  if (at < 0 || !key) throw bad(`--meta takes KEY=VALUE, not "${text}"`);
+  const value = metadataValue(typed);
+  if (value === typed && /[\s,;][\w.-]+\s*=/.test(typed)) {
+    const fix = `repeat --meta for each, or write one value as a JSON string: '${key}=${JSON.stringify(typed)}'`;
+    throw bad(`--meta ${text} looks like several entries; ${fix}`);
+  }
+  return [key, value];
 }
 
 /** A value is a number only if it prints as it was typed: 1.10 is a version, 8e12345 a commit, 007 an agent. */

@@ -123,6 +123,16 @@ export function isLoopback(host: string): boolean {
   return isIp(host) ? /^((::ffff:)?127\.|[0:]+:0*1$)/i.test(host) : host.toLowerCase() === 'localhost';
 }
 
+/**
+ * The local address of a connection from a member that is bound to `boundHost`, because firewalls know a member by it.
+ * @returns `undefined` to let the kernel choose: for a wildcard, loopback, a name, or a peer of the other IP family.
+ */
+export function sourceAddress(boundHost: string | undefined, peerHost: string): string | undefined {
+  const isSpecific = (host: string) => isIp(host) && !isWildcard(host) && !isLoopback(host);
+  if (boundHost === undefined || !isSpecific(boundHost) || !isSpecific(peerHost)) return undefined;
+  return isIpv6(boundHost) === isIpv6(peerHost) ? boundHost : undefined;
+}
+
 /** Tells whether a host is a literal IPv4 or IPv6 address (without brackets). */
 export function isIp(host: string): boolean {
   return IPV4.test(host) || isIpv6(host);
@@ -139,6 +149,7 @@ export function isIpv6(host: string): boolean {
 }
 
 function splitHostPort(text: string): { host: string; port: number | undefined } {
+  if (text.includes('@')) throw invalid(text, 'it must not contain a user name or password');
   if (/^\d+$/.test(text)) return { host: '', port: parsePort(text, text) };
   if (isIpv6(text)) return { host: text, port: undefined };
   const bracket = /^\[([^\]]*)\](?::(.*))?$/.exec(text);

@@ -4,6 +4,7 @@
 
 import { STRING_BYTES_MAX } from '../base/default-sizes.js';
 import { GossipError } from '../base/errors.js';
+import { hidePassword } from '../base/read-options.js';
 
 /** `https://host:port/path`, `srv+https://name/path`; `ws` and `wss` alike. */
 export interface UrlAddress {
@@ -86,5 +87,11 @@ export function checkLength(text: string, bytesMax: number = STRING_BYTES_MAX): 
 
 /** The error of an address that cannot be used. */
 export function invalid(text: string, why: string, cause?: unknown): GossipError {
-  return new GossipError('ERR_ADDRESS', `cannot use the address ${JSON.stringify(text)}: ${why}`, { cause });
+  return new GossipError(
+    'ERR_ADDRESS',
+    `cannot use the address ${JSON.stringify(typeof text === 'string' ? hidePassword(text) : text)}: ${why}`,
+    {
+      cause,
+    },
+  );
 }

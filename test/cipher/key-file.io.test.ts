@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
 import { parseKeys, readKeyFile, watchKeyFile } from '../../src/cipher/key-file.node.js';
+import { readKeyVariables } from '../../src/server/environment.node.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'key-file-'));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -20,6 +21,9 @@ const KEYS = [new Uint8Array(32).fill(0xa1), new Uint8Array(16).fill(0x0b)];
 test.each([
   ['UTF-8', `${A}\n${B}\n`],
   ['a byte-order mark and CRLF', `\uFEFF${A}\r\n\r\n ${B} \r\n`],
+  ['spaces and tabs', `${A} \t${B}`],
+  ['commas', `${A}, ${B},\n`],
+  ['an escaped line break', `${A}\\n${B}`],
   ['CR line endings', `${A}\r${B}`],
   ['UTF-16', Buffer.from(`\uFEFF${A}\r\n${B}\r\n`, 'utf16le')],
   ['UTF-16 without a mark', Buffer.from(`${A}\n${B}`, 'utf16le')],
@@ -36,6 +40,36 @@ test('errors name the file and line, never the key', () => {
   expect(() => readKeyFile(join(folder, 'missing'))).toThrow('cannot be read (ENOENT');
   expect(() => parseKeys(undefined as never, { source: 'CLUSTER_KEY' })).toThrow('CLUSTER_KEY: expected a string');
   expect(() => parseKeys('\n')).toThrow('there is no key');
+});
+
+test('two short keys on one line stay two keys', () => {
+  expect(parseKeys(`${B} ${'0c'.repeat(16)}`)).toEqual([KEYS[1], new Uint8Array(16).fill(0x0c)]);
+  expect(() => parseKeys(`${B} 0c`)).toThrow('keys, key 2: it has 2 digits');
+  expect(() => parseKeys(A + B)).toThrow('96 digits, like two keys without a line break');
+});
+
+test.each([16, 24, 32])('a key of %i bytes in base64 is named, and not shown', (length) => {
+  const bytes = Buffer.from(Array.from({ length }, (_, at) => 255 - 7 * at));
+  for (const key of [bytes.toString('base64'), bytes.toString('base64url')]) {
+    expect(() => readKeyVariables({ ISOGOSSIP_KEY: key })).toThrow(/^ISOGOSSIP_KEY: it looks like base64; convert/);
+    expect(() => readKeyFile(key)).toThrow(/^key file: it looks like a key;/);
+  }
+});
+
+test('a reload refuses two keys that cat has joined', { timeout: 30_000 }, async () => {
+  const [C, D] = ['0c'.repeat(16), '0d'.repeat(16)];
+  const path = save(B);
+  const [onKeys, onError] = [vi.fn(), vi.fn()];
+  onTestFinished(watchKeyFile(path, onKeys, { onError }));
+  const change = async (content: string, callback: typeof onKeys, calls: number) => {
+    save(content, path);
+    await vi.waitFor(() => expect(callback).toHaveBeenCalledTimes(calls), 8000);
+  };
+  await change(B + C, onError, 1);
+  await change(`${B}\n${C}`, onKeys, 1);
+  await change(D + C, onError, 2);
+  expect(onError).toHaveBeenLastCalledWith(expect.objectContaining({ message: expect.stringMatching(/line break/) }));
+  expect(onKeys).toHaveBeenCalledTimes(1);
 });
 
 test('a failed rotation is reported once and retried', { timeout: 20_000 }, async () => {

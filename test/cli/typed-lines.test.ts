@@ -26,10 +26,42 @@ describe('--meta', () => {
     ['list=[1, 2.50]', [1, 2.5]],
     ['id={"n": 1234567890123456789}', { n: 1234567890123456789n }],
     ['empty=', ''],
+    ['zones=eu,us', 'eu,us'],
+    ['url=http://a/?b=1&c=2', 'http://a/?b=1&c=2'],
+    ['name="cn=a,ou=b"', 'cn=a,ou=b'],
   ])('%s', (typed, value) => {
     const { metadata } = readArgs(['member', '--meta', typed]) as MemberArgs;
     expect(Object.values(metadata)).toEqual([value]);
   });
+
+  test('spaces around a key or value are removed', () => {
+    expect(readArgs(['member', '--meta', ' zone = eu '])).toMatchObject({ metadata: { zone: 'eu' } });
+  });
+
+  test.each(['a=1,b=2', 'a=1, b=2', 'a=1;b=2', 'a=1 b=2'])('%s is refused with the fix', (typed) => {
+    expect(() => readArgs(['member', '--meta', typed])).toThrow('several entries; repeat --meta');
+  });
+});
+
+test('tags and types may be lists with commas', () => {
+  const words = ['--tag', 'web, api', '--tag', ' db', '--echo', 'ping,130', '--expose', 'chat, ping'];
+  expect(readArgs(['member', ...words, '--gateway', ':0', '--allow-anonymous'])).toMatchObject({
+    tags: ['web', 'api', 'db'],
+    echoTypes: ['ping', 130],
+    exposedTypes: ['chat', 'ping'],
+  });
+});
+
+test.each([
+  ['web,api', 'is one tag with a comma; write "web", "api"'],
+  [' api', 'starts or ends with white space; write "api"'],
+  ['api\r', 'starts or ends with white space; write "api"'],
+])('a server refuses the tag %j with the fix', async (tag, message) => {
+  await expect(createCluster({ transport: createMemoryNetwork().transport(), tags: [tag] })).rejects.toThrow(message);
+});
+
+test('an error does not show a stray key', () => {
+  expect(() => readArgs(['member', '--key', 'ab'.repeat(16), 'cd'.repeat(16)])).toThrow('unexpected "***"');
 });
 
 test('one text may list several seeds, or none', () => {

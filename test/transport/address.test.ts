@@ -95,7 +95,10 @@ test('an invalid address is rejected with the input quoted', () => {
     } catch (error) {
       assert.ok(error instanceof GossipError && error.code === 'ERR_ADDRESS', `${text}: ${error}`);
       assert.match((error as Error).message, says);
-      assert.ok((error as Error).message.includes(JSON.stringify(text.slice(0, 40)).slice(0, -1)), `${error}`);
+      assert.ok(
+        (error as Error).message.includes(JSON.stringify(text.replace(/\/\/.*@/, '//***@').slice(0, 40)).slice(0, -1)),
+        `${error}`,
+      );
     }
   }
 });

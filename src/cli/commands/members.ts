@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../base/errors.js';
 import { byAddress } from '../../modules/admin/session.js';
 import type { MemberInfo } from '../../modules/admin/types.js';
-import { oneOf } from '../args.js';
+import { listOf, oneOf } from '../args.js';
 import { columns } from '../columns.js';
 import type { Command } from '../command.js';
 import { cut } from '../table.js';
@@ -28,11 +28,11 @@ export const members: Command = {
   },
   async run({ connect, values, show, print, note, stopped }) {
     const { tag: tags = [], state = [] } = values as { tag?: string[]; state?: string[] };
-    const states = state.map((one) => oneOf('state', one.toLowerCase(), STATES));
+    const states = listOf(state).map((one) => oneOf('state', one.toLowerCase(), STATES));
     const admin = await connect();
     const read = async () =>
       (await admin.members())
-        .filter((one) => tags.every((tag) => one.tags.includes(tag)))
+        .filter((one) => tags.every((tag) => hasTag(one, tag)))
         .filter((one) => states.length === 0 || states.includes(one.state))
         .sort((a, b) => STATES.indexOf(a.state) - STATES.indexOf(b.state) || byAddress(a, b));
     let shown = await read();
@@ -57,6 +57,11 @@ export const members: Command = {
     return failure ? 1 : 0;
   },
 };
+
+/** A tag from `authorize` may itself contain commas and spaces. */
+function hasTag({ tags }: MemberInfo, typed: string): boolean {
+  return tags.includes(typed) || listOf([typed]).every((tag) => tags.includes(tag));
+}
 
 function table(all: readonly MemberInfo[]): string[] {
   const pairs = ({ metadata }: MemberInfo) =>
