@@ -1,4 +1,4 @@
-/** The main entry for Node, Deno and Bun. It adds files for the `rememberPeers` option. */
+/** The main entry for Node, Deno and Bun. It adds files for the `rememberPeers` option, and a check of host names. */
 
 import { AsyncResource } from 'node:async_hooks';
 import { provideAsyncResource } from './base/async-context.js';
@@ -7,13 +7,18 @@ import { checkPath } from './base/read-options.js';
 import type { Cluster } from './cluster/cluster.js';
 import { createMember } from './cluster/create-cluster.js';
 import type { ClusterOptions } from './cluster/options.js';
+import { isIp } from './transport/address.js';
 
 export * from './public-api.js';
 
 provideAsyncResource(AsyncResource);
 
 /** Starts a member. `rememberPeers` names a file. */
-export function createCluster(options: WithPartialLogger<ClusterOptions>): Promise<Cluster> {
+export async function createCluster(options: WithPartialLogger<ClusterOptions>): Promise<Cluster> {
+  const { transport, join } = options ?? {};
+  // Loaded on demand, because most members have no host name.
+  if (transport?.ownHosts?.some(({ bind, advertise }) => [bind, advertise].some((host) => host && !isIp(host))))
+    await (await import('./cluster/loopback-names.node.js')).checkLoopbackNames(transport, join);
   return createMember(options as ClusterOptions, (path) => {
     checkPath('option rememberPeers', path);
     // Few members ask for it.

@@ -252,6 +252,8 @@ describe('further rules for imports', () => {
       'src/backend/operator.node.ts',
       'src/server/environment.node.ts',
       'src/server/members-path.ts',
+      'src/server/process-at.node.ts',
+      'src/cluster/loopback-names.node.ts',
       'src/transport/websocket/client.ts',
     ];
     expect(refused(/^src\/cli\//, (one, from) => allowed(one, from) || shared.includes(one.target))).toEqual([]);

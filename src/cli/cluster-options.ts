@@ -10,11 +10,10 @@ import { deflate } from '../compressor/deflate.js';
 import { snappy } from '../compressor/snappy.js';
 import type { GatewayOptions } from '../gateway/gateway.js';
 import { type ClusterOptions, defineMessage, defineRequest, type Logger, type Transport } from '../index.js';
-import { httpTransport } from '../transport/http/http.js';
+import { httpTransport } from '../transport/http/http.node.js';
 import { httpListener } from '../transport/http/listener.node.js';
-import { systemResolver } from '../transport/resolver.node.js';
 import { socketTransport } from '../transport/socket/socket.node.js';
-import { webSocketTransport } from '../transport/websocket/websocket.js';
+import { webSocketTransport } from '../transport/websocket/websocket.node.js';
 import { gossipV1 } from '../v1.js';
 import type { MemberArgs } from './args.js';
 import { versionRange } from './version-range.js';
@@ -83,7 +82,6 @@ async function transportOf(args: MemberArgs): Promise<Transport> {
   return httpTransport({
     path,
     listen: httpListener({ bind }),
-    resolver: systemResolver(),
     ...(bearerToken !== undefined && { bearerToken }),
     ...own,
   });

@@ -3,7 +3,7 @@ import type { Transport } from '../index.js';
 import { connectAdmin, type Operator, TIMEOUT_MS } from '../modules/admin/admin.js';
 import { type Environment, readSeeds, readVariable, VARIABLES } from '../server/environment.node.js';
 import { isWebSocketUrl } from '../server/members-path.js';
-import { httpTransport } from '../transport/http/http.js';
+import { httpTransport } from '../transport/http/http.node.js';
 import { systemResolver } from '../transport/resolver.node.js';
 import { socketTransport } from '../transport/socket/socket.node.js';
 import { webSocketTransport } from '../transport/websocket/websocket.js';
@@ -77,7 +77,7 @@ function transportFor(join: readonly string[], values: ConnectionValues, environ
   const own = 'admin.invalid';
   const [first = ''] = join;
   if (isWebSocketUrl(first)) return webSocketTransport({ advertise: `ws://${own}`, resolver });
-  if (first.includes('://')) return httpTransport({ advertise: `http://${own}`, bearerToken: values.bearer, resolver });
+  if (first.includes('://')) return httpTransport({ advertise: `http://${own}`, bearerToken: values.bearer });
   // A member completes addresses with its own port, so the same ISOGOSSIP_JOIN must work beside it.
   const ownPort = (['advertise', 'bind'] as const)
     .map((setting) => /(?:^|:)([1-9]\d*)$/.exec(readVariable(environment, setting) ?? '')?.[1])

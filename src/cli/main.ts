@@ -7,6 +7,7 @@
 import { readFileSync } from 'node:fs';
 import process from 'node:process';
 import { printable } from '../base/line-logger.js';
+import { checkLoopbackNames } from '../cluster/loopback-names.node.js';
 import { createGateway } from '../gateway/gateway.js';
 import { createCluster, defineRequest, GossipError } from '../index.js';
 import { readVariable, VARIABLES } from '../server/environment.node.js';
@@ -59,6 +60,7 @@ async function member(args: MemberArgs): Promise<void> {
   const echoes = [...new Set(args.echoTypes)].map((type) => defineRequest(type));
   const leaves = await gatewayOptions(args);
   const options = await clusterOptions(args, front.logger);
+  await checkLoopbackNames(options.transport, args.join);
   const cluster = await createCluster(options);
   if (args.keyFile && options.cipher) {
     const read = () => (readArgs(process.argv.slice(2), process.env) as MemberArgs).keys;

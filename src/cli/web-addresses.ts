@@ -2,7 +2,8 @@
 import { sleep } from '../base/deadline.js';
 import { PLATFORM_CLOCK } from '../base/io-clock.js';
 import type { Transport } from '../index.js';
-import { processAt, withMembersPath } from '../server/members-path.js';
+import { withMembersPath } from '../server/members-path.js';
+import { processAt } from '../server/process-at.node.js';
 import { platformWebSocket } from '../transport/websocket/client.js';
 
 /** The wait for a gateway's first message. Source: guess, a few round trips. */

@@ -13,17 +13,3 @@ export function isWebSocketUrl(address: string): boolean {
 export function withMembersPath(address: string, path = MEMBERS_PATH): string {
   return address.replace(/^((?:srv\+)?wss?:\/\/[^/?#]+)\/?$/i, (_, origin) => origin + path);
 }
-
-/**
- * Asks which process serves a WebSocket URL, over a new connection.
- * @returns `null` if the response is not that of a server's members path. It rejects if there is no response.
- */
-export async function processAt(url: string, signal: AbortSignal): Promise<string | null> {
-  const response = await fetch(url.replace(/^ws/i, 'http'), {
-    headers: { connection: 'close' },
-    redirect: 'manual',
-    signal,
-  });
-  await response.body?.cancel();
-  return response.headers.get(PROCESS_HEADER);
-}

@@ -48,6 +48,7 @@ export function several(transports: readonly Transport[]): Transport {
       return Math.max(...all.map((one) => one.datagramBytesMax));
     },
     tcpOnly: all.some((one) => one.tcpOnly),
+    ownHosts: all.flatMap((one) => one.ownHosts ?? []),
     carriage: (address) => find(address)?.carriage(address),
     check: (address) => pick(address).check?.(address),
     lookup: async (address) => (await pick(address).lookup?.(address)) ?? [address],

@@ -6,7 +6,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { notRun } from '../../base/not-run.js';
-import { formatHostPort } from '../address.js';
+import { formatHostPort, sourceAddress } from '../address.js';
 import { createDeadline, type Deadline } from '../deadline.js';
 import type { Endpoint } from '../resolver.js';
 
@@ -37,8 +37,8 @@ export type ListenFunction = (
 // beside the latest one, because Windows takes just over 2 s to report a refusal.
 const RECONNECT_MS = 2_000;
 
-/** The default {@link DialFunction}: TCP, without Nagle's delay. */
-export const dialTcp: DialFunction = ({ host, port }, signal) =>
+/** The default {@link DialFunction}: TCP from the bound address, without Nagle's delay. */
+export const dialTcp = ({ host, port }: Endpoint, signal: AbortSignal, boundHost?: string): Promise<Duplex> =>
   new Promise((resolve, reject) => {
     /** The first attempt, and the latest one. */
     const attempts: Socket[] = [];
@@ -54,7 +54,7 @@ export const dialTcp: DialFunction = ({ host, port }, signal) =>
     const begin = () => {
       if (attempts.length > 1) attempts.pop()?.destroy();
       try {
-        const socket = connect({ host, port, noDelay: true });
+        const socket = connect({ host, port, noDelay: true, localAddress: sourceAddress(boundHost, host) });
         attempts.push(socket);
         socket.on('error', (error) => attempts.includes(socket) && fail(error));
         socket.once('connect', () => {

@@ -22,6 +22,8 @@ export interface BaseTransportOptions extends PoolStrategies {
 export interface WebSocketListening {
   /** The `ws://host:port/path` or `wss://…` URL that peers connect to. */
   readonly url: string;
+  /** @internal The IP address of a port of its own. */
+  readonly boundHost?: string | undefined;
   /** Stops listening and closes all remaining connections. */
   close(): Promise<void>;
 }

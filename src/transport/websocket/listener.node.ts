@@ -78,6 +78,7 @@ async function listenOnPort(
   });
   return {
     url: urlAt(server.origin, path),
+    boundHost: server.boundHost,
     close() {
       upgrader.close();
       return server.close();
