@@ -10,6 +10,7 @@ import '../../src/index.node.js';
 import '../../src/server/start-server.node.js';
 
 const key = 'ab'.repeat(32);
+const cipherOf = (byte: number) => aesGcm([new Uint8Array(32).fill(byte)]);
 
 /** @returns the warnings about ignored options. */
 async function startTwice(first: StartClusterOptions, second: StartClusterOptions): Promise<string[]> {
@@ -27,7 +28,8 @@ const CHANGES: [string, StartClusterOptions, StartClusterOptions][] = [
   ['env', {}, { env: { ISOGOSSIP_KEY: key } }],
   ['tags', {}, { tags: ['api'] }],
   ['key', { key }, { key: 'cd'.repeat(32) }],
-  ['cipher', {}, { cipher: aesGcm([new Uint8Array(32).fill(1)]) }],
+  ['cipher', {}, { cipher: cipherOf(1) }],
+  ['cipher', { cipher: cipherOf(1) }, { cipher: cipherOf(2) }],
   ['acceptVersion', {}, { acceptVersion: () => false }],
 ];
 
@@ -51,6 +53,14 @@ test('a second call may have other functions', async () => {
   expect(await startTwice(first, { key, backend: () => undefined, acceptVersion: () => false })).toEqual([]);
 });
 
+test('a second call may have the rotated key', async () => {
+  const cipher = cipherOf(1);
+  const cluster = await startCluster({ env: {}, cipher });
+  onTestFinished(() => cluster.close());
+  cipher.keyring.replace?.([new Uint8Array(32).fill(2)]);
+  expect(await startCluster({ env: {}, cipher: cipherOf(2) })).toBe(cluster);
+});
+
 test('a refused second startServer keeps the gateway', async () => {
   const server = await startServer({ env: {}, tags: ['a'] });
   onTestFinished(() => server.close());
@@ -61,7 +71,7 @@ test('a refused second startServer keeps the gateway', async () => {
 
 test('a second call with equal options returns the member', async () => {
   const created = () => ({
-    cipher: aesGcm([new Uint8Array(32).fill(1)]),
+    cipher: cipherOf(1),
     signal: new AbortController().signal,
     backend: () => undefined,
     acceptVersion: () => true,
