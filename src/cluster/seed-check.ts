@@ -6,13 +6,10 @@ import { isolate } from '../base/async-context.js';
 import type { GossipError } from '../base/errors.js';
 import type { HealthReasons } from '../base/health-reason.js';
 import type { Core } from '../protocol/member.js';
+import { pauseMsOf } from './seed-probe.js';
 import type { Extension, SeedVerdict, Shell } from './shell.js';
 import { isLoadingStores, isStarting } from './starting.js';
 
-/** The part of `joinTimeoutMs` after which a silent seed is checked. The rest is left for the check. */
-const SILENT_SHARE = 0.3;
-/** The longest such pause. Source: that of the default timeout, well within a store's wait for the seeds. */
-const PAUSE_MS_MAX = 1500;
 /** How long another key keeps a member unready. The wait ends, so that a rollout can replace the key. Source: guess. */
 const OTHER_KEY_MS = 60_000;
 /** A seed has stopped when this many checks in a row fail. Source: guess; three timeouts outlast a pause of 10 s. */
@@ -79,7 +76,7 @@ export class SeedCheck implements Extension, SeedVerdict {
   }
 
   get #pauseMs(): number {
-    return Math.min(this.shell.options.timing.joinTimeoutMs * SILENT_SHARE, PAUSE_MS_MAX);
+    return pauseMsOf(this.shell.options.timing.joinTimeoutMs);
   }
 
   /** A member is ready at once if no seed listens yet. It then stays ready, but still reports another key for a while. */

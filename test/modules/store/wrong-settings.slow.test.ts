@@ -1,0 +1,86 @@
+/** Correct deployments with a store in memory become ready, whatever their seeds are. */
+import { describe, expect, test } from 'vitest';
+import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
+import type { Cluster, ClusterOptions, Transport } from '../../../src/index.js';
+// Loaded now, because virtual time does not wait for an import.
+import '../../../src/modules/admin/agent.js';
+import { createStore } from '../../../src/modules/store/store.js';
+import { Harness } from '../../support/cluster-harness.js';
+
+type Options = Partial<ClusterOptions>;
+const keys = (...bytes: number[]) => aesGcm(bytes.map((byte) => new Uint8Array(32).fill(byte)));
+const ready = (all: Cluster[]) => all.map((one) => one.health().ready);
+
+/** Each picks the replica for the nth connection. The oldest is the first. */
+const SEEDS: Record<string, ((n: number, count: number) => number) | undefined> = {
+  'a list': undefined,
+  'a round-robin balancer': (n, count) => n % count,
+  'a balancer that prefers new replicas': (n, count) => (n % 12 === 11 ? 0 : count - 1 - (n % Math.min(2, count))),
+};
+
+describe.each(Object.entries(SEEDS))('with %s as seed', (_, pick) => {
+  function deployment() {
+    const h = new Harness();
+    const running = new Set<string>();
+    let [started, connections] = [0, 0];
+    const connect = () => [...running][pick?.(connections++, running.size) ?? 0] as string;
+    const transportAt = (address: string): Transport => {
+      const inner = h.network.transport({ address });
+      let target: string | undefined;
+      return {
+        ...inner,
+        send(to, frame, options) {
+          if (to === 'balancer') target ??= connect();
+          return inner.send(to === 'balancer' ? (target as string) : to, frame, options);
+        },
+        request: (to, frame, options) => inner.request(to === 'balancer' ? connect() : to, frame, options),
+        disconnect(to) {
+          if (to === 'balancer') target = undefined;
+        },
+      };
+    };
+    const start = async (count: number, options: () => Options = () => ({})) => {
+      const addresses = Array.from({ length: count }, () => `r${started++}`);
+      const transports = addresses.map(transportAt);
+      const join = pick ? 'balancer' : ['r0', 'r1', 'r2', 'r3', 'r4', 'r5'];
+      const all = [];
+      for (const [i, transport] of transports.entries()) {
+        running.add(addresses[i] as string);
+        const member = await h.member({ cipher: keys(1), clusterName: 'shop', join, transport, ...options() });
+        member.closed.addEventListener('abort', () => running.delete(member.address));
+        all.push(Object.assign(member, { store: await createStore(member) }));
+      }
+      return all;
+    };
+    const stays = async (ms: number, all: Cluster[], isReady: boolean) => {
+      for (let passed = 0; passed < ms; passed += 100) {
+        expect(ready(all), `after ${passed} ms`).toEqual(all.map(() => isReady));
+        await h.clock.advance(100);
+      }
+    };
+    const startOld = async (options?: () => Options) => {
+      const [old] = await start(1, options);
+      await old?.store.set('order', 'paid');
+      await h.clock.advance(20_000);
+      return old as Cluster;
+    };
+    const allReady = (all: Cluster[], ms: number) => h.until(() => !ready(all).includes(false), ms);
+    return { h, start, startOld, stays, allReady };
+  }
+
+  test.each([1, 3])('a first deployment of %i becomes ready', async (count) => {
+    const { h, start, stays, allReady } = deployment();
+    const all = await start(count);
+    await allReady(all, 3000);
+    await h.clock.advance(3000);
+    await stays(10_000, all, true);
+  });
+
+  test('replicas that acceptVersion keeps apart become ready', async () => {
+    const { start, startOld, allReady } = deployment();
+    await startOld(() => ({ acceptVersion: (version) => version !== '2' }));
+    const green = await start(2, () => ({ applicationVersion: '2', acceptVersion: (version) => version === '2' }));
+    await allReady(green, 10_000);
+    expect(green[0]?.members()).toHaveLength(2);
+  });
+});
