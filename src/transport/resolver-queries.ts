@@ -64,6 +64,11 @@ export class Queries<T> {
     });
   }
 
+  /** The last answer, or a first one. @throws {GossipError} `ERR_RESOLVE` */
+  async any(name: string): Promise<T[]> {
+    return this.#last.get(name) ?? this.#query(name).answer;
+  }
+
   #query(name: string): Query<T> {
     let query = this.#pending.get(name);
     if (!query) {

@@ -55,6 +55,11 @@ export interface Lookup {
   behind(key: string, address: Address, tls?: TlsDialer): Promise<string[]>;
   /** The SRV records to dial, in order, and from the last answer if need be. @throws {GossipError} `ERR_RESOLVE` */
   srv(name: string): Promise<SrvRecord[]>;
+  /**
+   * Gets a first answer for a name in the background, so that a dial has one if DNS fails later. Names take turns.
+   * @param isWanted - checked when the name has its turn.
+   */
+  prepare(address: Address, isWanted: () => boolean): void;
   /** Records that this endpoint responded, so that it is tried first next time. */
   worked(key: string, endpoint: Endpoint): void;
   /** Records that no endpoint responded, so that the name is resolved again next time. */
@@ -81,9 +86,10 @@ const PATIENCE_AFTER_FAILURE_MS = 1_000;
 // Source: guess; an outage affects all names at once.
 const WARN_EVERY_MS = 30_000;
 
-/** How a name is looked up: for a list of seeds, or for a dial. */
+/** How a name is looked up: for a list of seeds, for a dial, or ahead of one. */
 type Ask = <T>(queries: Queries<T>, name: string) => Promise<T[]>;
 const current: Ask = (queries, name) => queries.current(name);
+const any: Ask = (queries, name) => queries.any(name);
 
 /** Makes a lookup with a cache of its own. */
 export function createLookup({ resolver, preferIPv6 = false, warn }: LookupOptions): Lookup {
@@ -199,8 +205,24 @@ export function createLookup({ resolver, preferIPv6 = false, warn }: LookupOptio
     return [...found.map(at), text];
   };
 
+  let turn: Promise<unknown> = Promise.resolve();
+  let waiting = 0;
+  const firstAnswer = async (address: Address) =>
+    address.kind === 'srv'
+      ? srvEndpoints(address.name, await srvQueries.any(address.name), any)
+      : behindHost(address, any);
+
   return {
     srv: (name) => srvToDial(name),
+    prepare(address, isWanted) {
+      if (address.kind === 'ip' || waiting >= NAMES_MAX) return;
+      waiting++;
+      turn = turn
+        .then(() => (isWanted() ? firstAnswer(address) : undefined))
+        // A dial looks it up again, and reports the failure.
+        .catch(() => {})
+        .finally(() => waiting--);
+    },
     async behind(key, address, tls) {
       // With its port, so that it can be compared with the addresses of members.
       if (address.kind === 'ip') return [formatAddress(address)];

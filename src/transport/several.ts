@@ -77,6 +77,9 @@ export function several(transports: readonly Transport[]): Transport {
     send: async (address, frame, options) => pick(address).send(address, frame, options),
     request: async (address, frame, options) => pick(address).request(address, frame, options),
     hasShortPath: (address) => find(address)?.hasShortPath?.(address) === true,
+    prepare(addresses) {
+      for (const one of all) one.prepare?.(addresses);
+    },
     disconnect: (address) => find(address)?.disconnect?.(address),
     renew: (address, force) => find(address)?.renew?.(address, force),
     close,

@@ -121,3 +121,16 @@ test('an SRV list omits no target whose lookup fails', async () => {
   expect((await list('srv+s')).sort()).toEqual(['10.0.0.1:5', 'unanswered:5']);
   expect(await after(0, list('srv+wss://s'))).toBe('ERR_RESOLVE');
 });
+
+test('names are prepared once, in turns, and while wanted', async () => {
+  const { dns, lookup, after, dial } = setUp();
+  dns.delayMs = 1000;
+  for (const text of ['other:5', 'h:5', 'h:6', '10.0.0.9:5', 'srv+s']) lookup.prepare(parseAddress(text), () => true);
+  lookup.prepare(parseAddress('unwanted:5'), () => false);
+  await vi.advanceTimersByTimeAsync(500);
+  expect(dns.asked).toEqual(['other']);
+  await vi.advanceTimersByTimeAsync(5000);
+  expect(dns.asked).toEqual(['other', 'h', 's']);
+  dns.fails = () => 'EAI_AGAIN';
+  expect(await after(200, Promise.all([dial('h:5'), dial('srv+s')]))).toEqual(['10.0.0.1', '10.0.0.1']);
+});

@@ -83,6 +83,25 @@ describe.each(['fails', 'hangs'] as const)('while DNS %s', { timeout: NO_TIMEOUT
     await deploy(1, scenario, setup);
   });
 
+  test('members that have just met can call each other', async () => {
+    const scenario = async (d: Deployment) => {
+      const pods = [...d.running, ...Array.from({ length: 9 }, () => d.start())];
+      await d.until(() => pods.every((pod) => pod.inspect(() => pod.cluster?.members().length === 12)), 10_000);
+      await d.app.sleep(100);
+      d.dns.outage = outage;
+      const outcomes: string[] = [];
+      for (const from of pods) {
+        for (const { cluster } of pods.filter((to) => to !== from)) {
+          const call = () => from.cluster.request(cluster.id, SLOW, 0, { timeoutMs: 4000 }).then(() => 'ok', String);
+          from.spawn(async () => void outcomes.push(await call()));
+        }
+      }
+      await d.until(() => outcomes.length === 132, 5000);
+      expect(outcomes).toEqual(Array(132).fill('ok'));
+    };
+    await deploy(1, scenario, setup);
+  });
+
   test('a pod moves, and is found once DNS is back', async () => {
     const scenario = async (d: Deployment) => {
       await d.app.sleep(20_000);
