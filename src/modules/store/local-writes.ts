@@ -11,6 +11,8 @@ import type { ShellContext } from './shell-context.js';
 
 /** How long after `beforeunload` writes are sent without delay. The user may cancel the navigation. */
 const UNLOADING_MS = 1000;
+/** The writes that may wait for a save, in seconds at `limits.writesPerS`. Source: twice the default `timeoutMs`. */
+const UNSAVED_S = 20;
 
 /** The writes of this member to one store. */
 export class LocalWrites {
@@ -49,7 +51,7 @@ export class LocalWrites {
     const isLate = this.saving.log && this.store.host.writeBarrier.beginWrite();
     // Acks may come long after the save. A write in a watcher reaches the place only when the watcher has returned.
     const wasLate = Promise.resolve()
-      .then(() => this.saving.saved(untilMs))
+      .then(() => this.#saved(untilMs))
       .then(isLate);
     wasLate.catch(() => {});
     const saved = settled.then(async () => {
@@ -63,6 +65,14 @@ export class LocalWrites {
       this.store.host.failed('writesNotConfirmed', 'a write was not confirmed', error, 'warn'),
     );
     return confirmed;
+  }
+
+  /** A long `timeoutMs` would let waiting writes fill the memory while saves fail. */
+  #saved(untilMs: number): Promise<void> {
+    const waiting = this.saving.writeBehind?.waiting ?? 0;
+    if (waiting < UNSAVED_S * Math.max(1000, this.store.options.limits.writesPerS)) return this.saving.saved(untilMs);
+    const why = `${waiting} writes already wait to be saved; this one is applied, and will be saved later`;
+    throw new GossipError('ERR_OVERLOADED', why);
   }
 
   settle(ref: number, error: GossipError | undefined): void {

@@ -27,6 +27,8 @@ export class WriteBehind {
   #underWay = 0;
   #putUnderWay: ReadonlyMap<string, StoredCell> | undefined;
   readonly #waiting = new Set<Waiter>();
+  /** The waiters that need only the save that is under way. */
+  #covered = new Set<Waiter>();
   #running: Promise<void> | undefined;
   /** Cancels the retry delay. */
   #again = () => {};
@@ -48,6 +50,11 @@ export class WriteBehind {
   /** Changes that are not saved yet. */
   get unsaved(): number {
     return this.#put.size + this.#drop.size + this.#underWay;
+  }
+
+  /** The callers of {@link saved} that wait. */
+  get waiting(): number {
+    return this.#waiting.size;
   }
 
   /** Whether an entry waits to be saved. */
@@ -102,9 +109,11 @@ export class WriteBehind {
     return await new Promise<boolean>((resolve, reject) => {
       const waiter = { resolve: () => resolve(true), reject };
       this.#waiting.add(waiter);
+      if (this.#put.size + this.#drop.size === 0) this.#covered.add(waiter);
       if (timeoutMs === undefined) return;
       cancel = this.later(timeoutMs, () => {
         this.#waiting.delete(waiter);
+        this.#covered.delete(waiter);
         resolve(false);
       });
     }).finally(() => cancel());
@@ -116,7 +125,8 @@ export class WriteBehind {
     while (this.unsaved > 0 || this.#isEraseDue) {
       if (this.#isEraseDue) await this.#erase();
       if (this.unsaved === 0) continue;
-      const [put, drop, waiting, dropBytes] = [this.#put, this.#drop, [...this.#waiting], this.dropBytes];
+      const [put, drop, dropBytes] = [this.#put, this.#drop, this.dropBytes];
+      this.#covered = new Set(this.#waiting);
       this.#put = new Map();
       this.#drop = new Set();
       this.#putUnderWay = put;
@@ -131,7 +141,7 @@ export class WriteBehind {
         this.saves++;
         this.#isFailing = false;
         this.dropBytes -= dropBytes;
-        for (const waiter of waiting) if (this.#waiting.delete(waiter)) waiter.resolve();
+        for (const waiter of this.#covered) if (this.#waiting.delete(waiter)) waiter.resolve();
       } catch (error) {
         this.failed++;
         if (!this.#isFailing) this.onFailure(error);
@@ -155,6 +165,7 @@ export class WriteBehind {
       else resolve();
     }
     this.#waiting.clear();
+    this.#covered.clear();
   }
 
   /** Tries once more to save the remaining changes. */

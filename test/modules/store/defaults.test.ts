@@ -57,6 +57,36 @@ describe("a server's write with storage", () => {
     expect([resolved, saves.length]).toEqual([5, 1]);
   });
 
+  test('does not wait for the save of a later write', async () => {
+    const { h, a, saves } = await withDisk();
+    const first = a.set('first', 1);
+    await h.clock.advance(1);
+    let isSecondSaved = false;
+    const second = a.set('second', 2).then(() => (isSecondSaved = true));
+    await h.clock.advance(1);
+    saves[0]?.();
+    await h.within(first, 1000);
+    expect([isSecondSaved, saves.length]).toEqual([false, 2]);
+    saves[1]?.();
+    await second;
+  });
+
+  test('rejects and stays applied if too many wait', async () => {
+    const { h, a, saves } = await withDisk();
+    const writes: Promise<void>[] = [];
+    while (writes.length < 20_000) {
+      for (let i = 0; i < 1000; i++) writes.push(a.set('k', i, { timeoutMs: 3_600_000 }));
+      await h.clock.advance(1100);
+    }
+    await expect(h.within(a.set('k', 'last'), 1000)).rejects.toEqual(code('ERR_OVERLOADED', /is applied/));
+    expect(a.get('k')).toBe('last');
+    for (const at of [0, 1]) {
+      saves[at]?.();
+      await h.clock.advance(1);
+    }
+    await h.within(Promise.all(writes), 1000);
+  });
+
   test('rejects and stays applied if the disk hangs', async () => {
     const { h, a, saves } = await withDisk();
     await expect(h.within(a.set('k', 1), 11_000)).rejects.toEqual(code('ERR_TIMEOUT', /it is applied/));
