@@ -63,6 +63,22 @@ describe('with an asynchronous schema', () => {
     expect(b.stats().messagesInvalid).toBe(1);
   });
 
+  test('a broadcast causes a gap only if its schema throws', async () => {
+    const { harness, a, b, heard, answer, say } = await talking();
+    b.on('gap', () => heard.push('gap'));
+    await say(1);
+    await a.send(b.id, defineMessage(129), 2);
+    await say(3);
+    answer(1, { issues: [{ message: 'no' }] });
+    answer(2, new Error('offline'));
+    answer(3);
+    await say(4);
+    expect(heard).toEqual(['checked 3']);
+    answer(4, new Error('offline'));
+    await harness.clock.advance(10);
+    expect(heard).toEqual(['checked 3', 'gap']);
+  });
+
   test('a stopped handler or closed member receives nothing more', async () => {
     const { harness, b, heard, stop, answer, say } = await talking();
     await say(1);
