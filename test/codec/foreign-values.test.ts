@@ -76,3 +76,10 @@ test('keys and WebSocket frames may come from another realm', () => {
   expect(createKeyring([key], { cipher: 'test', keyBytes: [32], prepare: (one) => one }).keyring.size).toBe(1);
   expect([key.buffer, key, 'text'].map(isArrayBuffer)).toEqual([true, false, false]);
 });
+
+test('the fast encoder calls toJSON() of a property', () => {
+  // A new codec, because one that has met an unusual value skips its fast encoder for a while.
+  const codec = msgpack();
+  const user = Object.assign(Object.create({ toJSON: () => 'Ada' }), { hash: 'secret' });
+  expect(codec.decode(codec.encode({ user }))).toEqual({ user: 'Ada' });
+});
