@@ -137,6 +137,17 @@ test('a call outlasts a gateway that leaves without its ack', async () => {
   expect([result, runs]).toEqual([undefined, ['first']]);
 });
 
+test('a worker that closes refuses the calls in its backlog', async () => {
+  const { h, first, runs, call } = await world('server');
+  // The call has arrived, and its turn never comes.
+  first.shell.backlog.add = () => {};
+  const result = call();
+  await h.clock.advance(200);
+  void first.leave({ timeoutMs: 0 });
+  await h.clock.advance(0);
+  expect([runs, await result]).toEqual([['other'], 'done']);
+});
+
 test('defineStream refuses the option, and defineRequest checks it', () => {
   expect(() => defineStream('tokens', { idempotent: true } as never)).toThrow(code('ERR_OPTION', /idempotent/));
   expect(() => defineRequest('quote', { idempotent: 'yes' as never })).toThrow(code('ERR_OPTION', /idempotent/));

@@ -50,6 +50,31 @@ await describeReleases('leaving', (released) => {
     await leaving;
   });
 
+  test.each(pairs)('calls on their way to a leaving %s worker run once', { timeout: 60_000 }, async (leaver, asker) => {
+    const version = versionOf(asker);
+    const api = await start(version);
+    const listen = version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
+    const { url } = await version['./gateway'].createGateway(api, { ...trusting(version), listen });
+    const transport = version['./transport/websocket'].webSocketTransport({ gateways: [url] });
+    const callers = [api, await start(version, { transport })];
+    const runs: number[] = [];
+    const workers: Cluster[] = [];
+    while (workers.length < 4) workers.push(await start(versionOf(leaver), { tags: ['worker'], join: api.address }));
+    for (const worker of workers) worker.handle(work, ({ data }) => runs.push(data));
+    await Promise.all(callers.map((one) => one.waitFor({ members: 6 })));
+    const groups = callers.map((one) => version['./group'].createGroup(one, { tag: 'worker' }));
+    let sent = 0;
+    const burst = () => Promise.all(groups.flatMap((group) => workers.map(() => group.requestAny(work, sent++))));
+    await burst();
+    for (const worker of workers.slice(1)) {
+      const calls = burst();
+      await new Promise((resolve) => setImmediate(resolve));
+      await Promise.all([worker.leave(), calls, burst()]);
+    }
+    expect(runs.sort((a, b) => a - b)).toEqual(Array.from({ length: sent }, (_, n) => n));
+    expect(groups.map((group) => group.stats().askedAgain)).not.toContain(0);
+  });
+
   test.each(pairs)('when a %s gateway leaves, a %s leaf moves to another', async (gateways, leaves) => {
     const version = versionOf(gateways);
     const members = [await start(version), await start(version)] as const;
