@@ -1,16 +1,16 @@
 /** `requestAny` moves a call to the next worker only if it certainly has not run. */
 import { describe, expect, test } from 'vitest';
-import { createGateway } from '../../../src/gateway/gateway.js';
-import { type Cluster, defineRequest, defineStream } from '../../../src/index.js';
+import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
+import { type Cluster, type ClusterOptions, defineRequest, defineStream } from '../../../src/index.js';
 import { createGroup } from '../../../src/modules/group/index.js';
-import { code, Harness } from '../../support/cluster-harness.js';
+import { code, Harness, recorder } from '../../support/cluster-harness.js';
 import { TRUSTING } from '../../support/trusting.js';
 import { never, once, work } from './fleet.js';
 
 const mayHaveRun = (wanted: string) => code(wanted, /may have run.*idempotent: true/);
 
 /** `first` gets the next call, and hangs in it. The other worker responds. */
-async function world(kind: string) {
+async function world(kind: string, tab: Partial<ClusterOptions> = {}) {
   const h = new Harness();
   /** The addresses whose incoming and outgoing frames vanish. */
   const [deaf, mute] = [new Set<string>(), new Set<string>()];
@@ -19,13 +19,13 @@ async function world(kind: string) {
     const transport = h.network.transport({ address });
     const { send } = transport;
     transport.send = async (to, ...rest) => (deaf.has(to) || mute.has(address) ? undefined : send(to, ...rest));
-    return { transport, logger: {}, requestTimeoutMs: 60_000, tags: index > 1 ? ['worker'] : [] };
+    return { transport, logger: recorder(), requestTimeoutMs: 60_000, tags: index > 1 ? ['worker'] : [] };
   });
   const [api, spare, ...workers] = members as [Cluster, Cluster, Cluster, Cluster];
   const gatewayAt = async (member: Cluster, url: string) =>
     [url, await createGateway(member, { ...TRUSTING, url })] as const;
   const gateways = new Map([await gatewayAt(api, 'wss://a/'), await gatewayAt(spare, 'wss://b/')]);
-  const caller = kind === 'tab' ? await h.leaf(gateways, { requestTimeoutMs: 60_000 }) : api;
+  const caller = kind === 'tab' ? await h.leaf(gateways, { requestTimeoutMs: 60_000, ...tab }) : api;
   if (kind === 'tab') await h.within(caller.join(), 5000);
   const group = createGroup(caller, { tag: 'worker' });
   const runs: string[] = [];
@@ -137,15 +137,33 @@ test('a call outlasts a gateway that leaves without its ack', async () => {
   expect([result, runs]).toEqual([undefined, ['first']]);
 });
 
-test('a worker that closes refuses the calls in its backlog', async () => {
-  const { h, first, runs, call } = await world('server');
-  // The call has arrived, and its turn never comes.
-  first.shell.backlog.add = () => {};
-  const result = call();
+test('a gateway that leaves refuses the calls in its backlog', async () => {
+  const h = new Harness();
+  const workers = await h.members(2, () => ({ tags: ['worker'], logger: recorder() }));
+  const gateways = new Map<string, Gateway>();
+  for (const worker of workers) {
+    const url = `wss://${worker.address}/`;
+    gateways.set(url, await createGateway(worker, { ...TRUSTING, url }));
+    worker.handle(once, () => worker.id);
+  }
+  const tab = await h.leaf(gateways);
+  await h.within(tab.join(), 5000);
+  const [own, other] = (tab.self.via === workers[0]?.id ? workers : workers.reverse()) as [Cluster, Cluster];
+  own.shell.backlog.add = () => {};
+  const group = createGroup(tab, { tag: 'worker' });
+  const calls = Promise.all(workers.map(() => group.requestAny(once, 1)));
   await h.clock.advance(200);
-  void first.leave({ timeoutMs: 0 });
-  await h.clock.advance(0);
-  expect([runs, await result]).toEqual([['other'], 'done']);
+  void own.leave({ timeoutMs: 0 });
+  expect(await h.within(calls, 5000)).toEqual([other.id, other.id]);
+});
+
+test("a tab waits for its gateway's word on a worker that has left", async () => {
+  const { h, first, runs, call, deaf } = await world('tab', { timing: { probeTimeoutMs: 20 } });
+  deaf.add(first.address);
+  const result = call();
+  await h.clock.advance(10);
+  void first.leave();
+  expect([await h.within(result, 1000), runs]).toEqual(['done', ['other']]);
 });
 
 test('defineStream refuses the option, and defineRequest checks it', () => {
