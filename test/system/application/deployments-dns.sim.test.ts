@@ -85,6 +85,9 @@ describe.each(['fails', 'hangs'] as const)('while DNS %s', { timeout: NO_TIMEOUT
 
   test('members that have just met can call each other', async () => {
     const scenario = async (d: Deployment) => {
+      // DNS lists only the old pods, so the new ones learn of each other by gossip.
+      await d.app.sleep(15_000);
+      d.cacheLagsMs = [10_000];
       const pods = [...d.running, ...Array.from({ length: 9 }, () => d.start())];
       await d.until(() => pods.every((pod) => pod.inspect(() => pod.cluster?.members().length === 12)), 10_000);
       await d.app.sleep(100);
