@@ -2,7 +2,7 @@
 
 import { GossipError } from '../../base/errors.js';
 import type { MemberId } from '../../index.js';
-import { leaseSignal } from '../quorum/lease-signal.js';
+import { leaseSignal } from '../lease-signal.js';
 
 /** The part of `Locks` that a lock uses. */
 export interface LockOwner {

@@ -1,7 +1,7 @@
 /** The signal of a run, which also knows whether a blocked event loop made it abort. */
 import { whenAborted } from '../../base/drive.js';
 import type { Clock } from '../../index.js';
-import { leaseSignal } from '../quorum/lease-signal.js';
+import { leaseSignal } from '../lease-signal.js';
 
 export class RunSignal {
   /** The lock was lost right after this process was blocked or paused for a third of its session. */
