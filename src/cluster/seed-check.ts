@@ -1,73 +1,87 @@
 /**
- * Finds out whether a starting member is apart from its cluster by mistake. A seed with another key cannot reject a
- * join, because it cannot read it. It does respond to an admin request that it cannot read.
+ * Finds out whether a starting member is apart from its cluster by mistake. Meeting other members proves nothing,
+ * because they may share its wrong key, cluster name or codec. So until a replica with complete data has responded, a
+ * member with a store asks each seed at which it knows no member, and waits while one refuses it.
  */
 import { isolate } from '../base/async-context.js';
-import type { GossipError } from '../base/errors.js';
 import type { HealthReasons } from '../base/health-reason.js';
 import type { Core } from '../protocol/member.js';
-import { pauseMsOf } from './seed-probe.js';
+import { type Hello, type Refusal, SeedProbe } from './seed-probe.js';
 import type { Extension, SeedVerdict, Shell } from './shell.js';
 import { isLoadingStores, isStarting } from './starting.js';
 
 /** How long another key keeps a member unready. The wait ends, so that a rollout can replace the key. Source: guess. */
 const OTHER_KEY_MS = 60_000;
-/** A seed has stopped when this many checks in a row fail. Source: guess; three timeouts outlast a pause of 10 s. */
+/** A seed has stopped when this many checks in a row miss it. Source: guess; three timeouts outlast a pause of 10 s. */
 const MISSES_MAX = 3;
 
 export class SeedCheck implements Extension, SeedVerdict {
-  /** The seeds that had another key when this member started, each with its failed checks since the last response. */
-  readonly #otherKeys = new Map<string, number>();
+  /** The seeds that have refused this member since its start, and still run. */
+  readonly #refusals = new Map<string, Refusal>();
+  /** The checks in a row that have missed each seed. */
+  readonly #misses = new Map<string, number>();
+  /** The seeds at which nobody refuses this member. */
+  readonly #cleared = new Set<string>();
+  /** The checks in flight: of seeds that have responded, and of silent ones. */
   readonly #checking = new Set<string>();
+  readonly #greeting = new Set<string>();
   readonly #core: Core;
+  readonly #probe: SeedProbe;
   readonly #startMs: number;
   #cancel: (() => void) | undefined;
   #unreadyUntilMs: number | undefined;
   #hasLogged = false;
-  #hasStore = false;
+  /** A store that was opened at the start may still keep this member unready. */
+  #mayLoad = false;
   #isAdmitted = false;
 
-  /** @param hello - sends an admin request. It rejects with `ERR_KEY` if the keys differ. */
   constructor(
     private readonly shell: Shell,
-    private readonly hello: (address: string, timeoutMs: number) => Promise<unknown>,
+    hello: Hello,
   ) {
     this.#core = shell.core as Core;
+    this.#probe = new SeedProbe(shell, hello, () => this.#isOver);
     this.#startMs = shell.options.clock.now();
     shell.closed.addEventListener('abort', () => this.#cancel?.());
   }
 
-  /** A seed that had another key when this member started, still runs, and has not been joined since. */
-  get otherKey(): string | undefined {
-    return this.#otherKeys.keys().next().value;
+  get isAsking(): boolean {
+    return this.#unchecked.length > 0;
   }
 
-  /** Why a seed that has responded does not admit this member. A silent one may just not have started yet. */
+  get mismatch(): string | undefined {
+    const [refusal] = this.#refusals.values();
+    return refusal?.text;
+  }
+
+  /** A silent seed is no refusal, because it may just not have started yet. */
   get refusal(): string | undefined {
-    const { otherKey } = this;
-    return this.shell.status.rejection ?? (otherKey && otherKeyText(otherKey));
+    const { mismatch } = this;
+    return this.shell.status.rejection ?? (mismatch && `${mismatch}; give all members the same settings`);
   }
 
-  /** A store has begun to load. Its member may have met others, but they may all have the wrong key. */
   storeOpened(): void {
-    this.#hasStore = true;
-    this.#schedule(Math.max(0, this.#startMs + this.#pauseMs - this.shell.options.clock.now()));
+    this.#mayLoad ||= isStarting(this.shell) || isLoadingStores(this.shell);
+    this.#checkUnchecked();
+    this.#schedule(Math.max(0, this.#startMs + this.#probe.pauseMs - this.shell.options.clock.now()));
   }
 
-  /** A store has found a replica with complete data, so this member is in the running cluster. */
   admitted(): void {
     this.#isAdmitted = true;
-    this.#otherKeys.clear();
+    this.#refusals.clear();
   }
 
   perform({ type }: { readonly type: string }): void {
-    if (type === 'lookup' && this.#isSeeking) this.#schedule(this.#pauseMs);
+    if (type === 'lookup' && this.#isSeeking) this.#schedule(this.#probe.pauseMs);
+    // Not in the middle of the core's effects.
+    if (type === 'first-join-ended') void Promise.resolve().then(() => this.#checkUnchecked());
   }
 
   notReady(): HealthReasons {
     const { seeds, contacts } = this.#core;
-    const { otherKey, shell } = this;
+    const { shell } = this;
     if (seeds.hasMet) return [];
+    const otherKey = [...this.#refusals.values()].find(({ isKey }) => isKey);
     if (otherKey && shell.options.clock.now() < (this.#unreadyUntilMs ?? 0))
       return [{ kind: 'key', text: otherKeyText(otherKey) }];
     // Its own address has responded, but another seed may still turn out to reject it.
@@ -75,8 +89,8 @@ export class SeedCheck implements Extension, SeedVerdict {
     return isWaiting ? [{ kind: 'seed', text: 'waiting for the other seeds to respond' }] : [];
   }
 
-  get #pauseMs(): number {
-    return pauseMsOf(this.shell.options.timing.joinTimeoutMs);
+  get #isOver(): boolean {
+    return this.#isAdmitted || this.shell.closed.aborted;
   }
 
   /** A member is ready at once if no seed listens yet. It then stays ready, but still reports another key for a while. */
@@ -87,51 +101,79 @@ export class SeedCheck implements Extension, SeedVerdict {
   }
 
   /** The silent seeds that may have the data of a store that is still loading. */
-  get #sources(): string[] {
+  get #silent(): string[] {
     return !this.#isAdmitted && isLoadingStores(this.shell) ? this.#core.seeds.silent : [];
   }
 
+  /** The seeds that have responded, and may still turn out to lead to a replica that refuses this member. */
+  get #unchecked(): string[] {
+    if (this.#isAdmitted || !this.#mayLoad) return [];
+    const addresses = [...this.#core.seeds.strangers, ...this.#checking, ...this.#misses.keys()];
+    return addresses.filter((address) => !this.#cleared.has(address) && !this.#refusals.has(address));
+  }
+
+  #checkUnchecked(): void {
+    for (const address of this.#unchecked) void this.#check(address);
+  }
+
   #schedule(delayMs: number): void {
-    if (this.shell.closed.aborted || this.#isAdmitted || this.#core.seeds.named.length === 0) return;
+    if (this.#isOver || this.#core.seeds.named.length === 0) return;
     const checkAll = () => {
       this.#cancel = undefined;
+      this.#mayLoad &&= isStarting(this.shell) || isLoadingStores(this.shell);
+      for (const address of [...this.#refusals.keys(), ...this.#unchecked]) void this.#check(address);
       const joining = this.#isSeeking ? this.#core.seeds.joining : [];
-      for (const address of [...this.#otherKeys.keys(), ...this.#sources, ...joining]) void this.#check(address);
-      const mayLoad = this.#hasStore && (isStarting(this.shell) || isLoadingStores(this.shell));
-      if (this.otherKey || mayLoad) this.#schedule(this.#pauseMs);
+      for (const address of [...this.#silent, ...joining]) void this.#checkSilent(address);
+      if (this.#refusals.size > 0 || this.#mayLoad) this.#schedule(this.#probe.pauseMs);
     };
     this.#cancel ??= isolate(() => this.shell.options.clock.schedule(delayMs, checkAll));
   }
 
+  /** Asks a seed that has responded before. */
   async #check(address: string): Promise<void> {
-    if (this.#checking.has(address)) return;
-    const { clock, timing } = this.shell.options;
+    // Two checks of one address would close each other's connections.
+    if (this.#checking.has(address) || this.#greeting.has(address)) return;
     this.#checking.add(address);
-    const error = await this.hello(address, timing.joinTimeoutMs).then(
-      () => undefined,
-      (failure: GossipError) => failure,
-    );
+    const result = await isolate(() => this.#probe.sweep(address, this.#refusals.get(address)));
     this.#checking.delete(address);
-    if (this.shell.closed.aborted || this.#isAdmitted) return;
-    const misses = this.#otherKeys.get(address);
-    if (error?.code !== 'ERR_KEY') {
-      if (misses === undefined) return;
-      // After a change of keys, a seed responds before it is joined, and only the join brings its data.
-      const isAwaited = error ? misses + 1 < MISSES_MAX : this.#core.seeds.silent.includes(address);
-      if (isAwaited) this.#otherKeys.set(address, error ? misses + 1 : 0);
-      else this.#otherKeys.delete(address);
-      return;
+    if (this.#isOver) return;
+    const misses = (this.#misses.get(address) ?? 0) + 1;
+    this.#misses.delete(address);
+    // A load balancer may hide the refusing replica from one of the many checks of a long wait.
+    const isDoubtful = result === 'failed' || this.#refusals.has(address);
+    if (typeof result === 'object') this.#refused(address, result);
+    else if (isDoubtful && misses < MISSES_MAX) this.#misses.set(address, misses);
+    else {
+      this.#refusals.delete(address);
+      this.#cleared.add(address);
     }
-    if (misses !== undefined || this.#core.seeds.isStarting || this.#sources.includes(address)) {
-      this.#otherKeys.set(address, 0);
-      this.#unreadyUntilMs ??= clock.now() + OTHER_KEY_MS;
-      this.#schedule(this.#pauseMs);
-    } else if (!this.#isSeeking) return;
-    if (!this.#hasLogged) this.shell.logger.error(otherKeyText(address));
+  }
+
+  async #checkSilent(address: string): Promise<void> {
+    if (this.#checking.has(address) || this.#greeting.has(address)) return;
+    this.#greeting.add(address);
+    const result = await this.#probe.compareKeys(address, () => !this.#mayLoad || this.#unchecked.includes(address));
+    this.#greeting.delete(address);
+    if (this.#isOver || typeof result !== 'object') return;
+    if (this.#core.seeds.isStarting || this.#silent.includes(address)) this.#refused(address, result);
+    else if (this.#isSeeking) this.#log(result);
+  }
+
+  #refused(address: string, refusal: Refusal): void {
+    this.#refusals.set(address, refusal);
+    this.#schedule(this.#probe.pauseMs);
+    if (!refusal.isKey) return;
+    this.#unreadyUntilMs ??= this.shell.options.clock.now() + OTHER_KEY_MS;
+    this.#log(refusal);
+  }
+
+  /** A rejected join has its own warning. */
+  #log(otherKey: Refusal): void {
+    if (!this.#hasLogged) this.shell.logger.error(otherKeyText(otherKey));
     this.#hasLogged = true;
   }
 }
 
-function otherKeyText(address: string): string {
-  return `the seed ${address} has another key than this member; give all members the same key and cipher`;
+function otherKeyText({ text }: Refusal): string {
+  return `${text}; give all members the same key and cipher`;
 }

@@ -34,7 +34,7 @@ export interface Health {
    * its own network has failed. A service that cannot work alone should check `status`. A restarted
    * voter of locks, elections or quorums becomes ready when it is safe to restart the next voter.
    * A member that is starting (until 5 s after its join) also waits until its stores have their data,
-   * for at most 60 s, or without a limit if a store is only in memory and a seed has another key. If three replicas run and one votes alone, it waits until three vote, for at most 20 s.
+   * for at most 60 s, or without a limit if a store is only in memory and a seed has another key, cluster name or codec. If three replicas run and one votes alone, it waits until three vote, for at most 20 s.
    */
   readonly ready: boolean;
   /** False when the member is closed, so that the process needs a restart. */

@@ -1,7 +1,7 @@
 /** `isogossip/schedule`: runs a function on a cron schedule, on one member of the cluster at each firing. */
 import { GossipError } from '../../base/errors.js';
 import type { Locks } from '../lock/index.js';
-import { checkArguments, readSettings, type ScheduledRun, type ScheduleOptions } from './options.js';
+import { checkArguments, readSettings, type ScheduledRun, type ScheduleOptions, storesWaitOf } from './options.js';
 import { Schedule } from './schedule.js';
 
 export type { ScheduledRun, ScheduleEvents, ScheduleOptions } from './options.js';
@@ -35,5 +35,8 @@ export function once(
   if (typeof locks?.claimFiring !== 'function')
     throw new GossipError('ERR_OPTION', 'the first argument must be the result of await createLocks()');
   checkArguments(name, expression, run);
-  return new Schedule(locks, name, expression, run, readSettings(options));
+  return new Schedule(locks, name, expression, run, {
+    ...readSettings(options),
+    mustWait: storesWaitOf(locks.cluster),
+  });
 }

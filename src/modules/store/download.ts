@@ -1,8 +1,8 @@
 /**
  * The first download of a store at a full member. It is complete after a sync with a replica that has finished its own.
  * Replicas that start together have none to wait for, so a sync with each of the others is also enough. One that
- * does not respond is not awaited if another has synced with it. While a seed has another key, only a replica that has
- * finished will do, because all the new ones may have the wrong key.
+ * does not respond is not awaited if another has synced with it. While a seed refuses this member, only a replica that
+ * has finished will do, because all the new ones may have the same wrong settings.
  */
 import type { ModuleHost } from '../../cluster/module-host.js';
 import { REPLICAS_MAX } from './version-vectors.js';
@@ -88,7 +88,8 @@ export class Download {
     const hint = isLate ? "; the link may be slow, or the replicas' members option or clocks may differ" : '';
     if (this.#pending.length > 0) return `downloading its data from ${this.#pending.slice(0, 3).join(', ')}${hint}`;
     if (this.#awaitsSource()) return `downloading its data from ${this.#source?.id}, which no longer responds`;
-    this.#hasSought ||= isLate || (this.host.cluster.status !== 'connecting' && !this.host.seeds?.isTrying);
+    const { cluster, seeds, seedCheck } = this.host;
+    this.#hasSought ||= isLate || (cluster.status !== 'connecting' && !seeds?.isTrying && !seedCheck?.isAsking);
     return this.#hasSought ? undefined : 'waiting for seeds that may have its data';
   }
 
@@ -162,7 +163,8 @@ export class Download {
     const isSeeking = !isDone && this.#pending.length === 0;
     this.#cancelTimer = this.host.clock.schedule(isSeeking ? CHECK_MS : RETRY_MS, () => this.check());
     if (isDone) this.store.downloaded(this.#hasSynced);
-    if (isDone && !this.host.isStarting && !this.#seedReason && !this.host.seedCheck?.otherKey) this.#complete();
+    const mayBeApart = this.host.seedCheck?.isAsking || this.host.seedCheck?.mismatch;
+    if (isDone && !this.host.isStarting && !this.#seedReason && !mayBeApart) this.#complete();
     else this.store.syncWith(this.#pending.filter((id) => !this.#requested.has(id)));
   }
 

@@ -65,16 +65,17 @@ export class Readiness {
     if (!download) return;
     const isInMemory = !options.durable && !options.persistence;
     // The platform stops the old replicas once this one is ready, and the data would end with them.
-    const otherKey = () => (isInMemory && !download.isComplete ? host.seedCheck?.otherKey : undefined);
-    const reason = () => {
-      if (!life.hasOpened) return 'loading its saved data';
-      const seed = otherKey();
-      const fix = 'give this member that key and then rotate the key, or stop the old replicas and lose their data';
-      return seed
-        ? `the seed ${seed} has another key, and may have the only copy of its data; ${fix}`
-        : download.reason;
+    const seedReason = () => {
+      if (!isInMemory || download.isComplete) return undefined;
+      const { mismatch, isAsking } = host.seedCheck ?? {};
+      if (!mismatch) return isAsking ? 'waiting for seeds that may have its data' : undefined;
+      return (
+        `${mismatch}; that seed may have the only copy of the data; if it is the misconfigured one, stop it; otherwise give ` +
+        'this member its settings and, for a new key, then rotate the key, or stop the old replicas and lose their data'
+      );
     };
-    host.notReadyAtStart(DOWNLOAD_MS, reason, () => otherKey() !== undefined);
+    const reason = () => (life.hasOpened ? (seedReason() ?? download.reason) : 'loading its saved data');
+    host.notReadyAtStart(DOWNLOAD_MS, reason, () => seedReason() !== undefined);
     host.seedCheck?.storeOpened();
   }
 

@@ -1,12 +1,14 @@
 /** A member that a seed refuses does not take an empty store for the cluster's data. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
 import { json } from '../../../src/codec/json.js';
-import { type Cluster, type ClusterOptions, defineMessage } from '../../../src/index.js';
+import { type Cluster, type ClusterOptions, defineMessage, type Transport } from '../../../src/index.js';
 // Loaded now, because virtual time does not wait for an import.
 import '../../../src/modules/admin/agent.js';
 import '../../../src/modules/store/durable.js';
 import { setLogs } from '../../../src/modules/backend-logs.js';
+import { createLocks } from '../../../src/modules/lock/index.js';
+import { once } from '../../../src/modules/schedule/index.js';
 import { createStore, type StoreOptions } from '../../../src/modules/store/store.js';
 import { MemoryLogs } from '../../../src/testing/memory-logs.js';
 import { code, Harness, recorder } from '../../support/cluster-harness.js';
@@ -77,6 +79,25 @@ describe('a deploy with a wrong key', () => {
     expect(added[0]?.members()).toHaveLength(2);
   });
 
+  test('keeps waiting through a pause of the old one', async () => {
+    const { h, start, stays } = await running();
+    const inner = h.network.transport({ address: 'new' });
+    let isPaused = false;
+    const transport: Transport = {
+      ...inner,
+      request: (to, frame, options) =>
+        isPaused
+          ? new Promise((_, reject) => h.clock.schedule(options.timeoutMs, () => reject(new Error('timed out'))))
+          : inner.request(to, frame, options),
+    };
+    const member = await start(2, {}, { join: ['m0', 'new'], transport });
+    await h.clock.advance(20_000);
+    isPaused = true;
+    await stays(2 * member.shell.options.timing.joinTimeoutMs, () => expect(ready(member)).toEqual([false]));
+    isPaused = false;
+    await stays(20_000, () => expect(ready(member)).toEqual([false]));
+  });
+
   test('also waits for a store that opens late', async () => {
     const { h, stays } = await running();
     const member = await h.member({ cipher: key(2), join });
@@ -108,6 +129,21 @@ describe('a deploy with a wrong key', () => {
       await h.until(() => member.health().ready, 120_000);
       expect(store.get('order')).toBe('paid');
     }
+  });
+
+  test('runs no job of once on its empty store', async () => {
+    const { h, old, start } = await running();
+    const member = await start(2);
+    // The voters date their first term by the platform's clock.
+    const now = vi.spyOn(Date, 'now').mockImplementation(() => h.clock.epochMs + h.clock.now());
+    onTestFinished(() => now.mockRestore());
+    const locks = await h.within(createLocks(member, { voters: [member.address] }), 25_000);
+    let runs = 0;
+    once(locks, 'report', '* * * * * *', () => runs++);
+    await h.clock.advance(40_000);
+    expect(runs).toBe(0);
+    await h.within(old.leave(), 10_000);
+    await h.until(() => runs > 0, 20_000);
   });
 
   test('does not delay a later one with the right key', async () => {

@@ -1,15 +1,21 @@
-/** Correct deployments with a store in memory become ready, whatever their seeds are. */
+/** New replicas that share a wrong setting do not take each other for the cluster. */
 import { describe, expect, test } from 'vitest';
 import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
+import { json } from '../../../src/codec/json.js';
 import type { Cluster, ClusterOptions, Transport } from '../../../src/index.js';
 // Loaded now, because virtual time does not wait for an import.
 import '../../../src/modules/admin/agent.js';
 import { createStore } from '../../../src/modules/store/store.js';
-import { Harness } from '../../support/cluster-harness.js';
+import { code, Harness } from '../../support/cluster-harness.js';
 
 type Options = Partial<ClusterOptions>;
 const keys = (...bytes: number[]) => aesGcm(bytes.map((byte) => new Uint8Array(32).fill(byte)));
 const ready = (all: Cluster[]) => all.map((one) => one.health().ready);
+const WRONG: [string, () => Options, RegExp][] = [
+  ['key', () => ({ cipher: keys(2) }), /has another key/],
+  ['name', () => ({ clusterName: 'typo' }), /rejected this member.*typo/],
+  ['codec', () => ({ codec: json() }), /rejected this member.*codec/],
+];
 
 /** Each picks the replica for the nth connection. The oldest is the first. */
 const SEEDS: Record<string, ((n: number, count: number) => number) | undefined> = {
@@ -68,6 +74,30 @@ describe.each(Object.entries(SEEDS))('with %s as seed', (_, pick) => {
     return { h, start, startOld, stays, allReady };
   }
 
+  test.each(WRONG)('two with a wrong %s wait for the old one', async (_, options, reason) => {
+    const { h, start, startOld, stays, allReady } = deployment();
+    const old = await startOld();
+    const added = await start(2, options);
+    const loaded = added.map(({ store }) => store.whenReady().catch((error) => error));
+    await stays(80_000, added, false);
+    expect(await Promise.all(loaded)).toEqual(added.map(() => code('ERR_JOIN_REJECTED', reason)));
+    expect(added[0]?.members()).toHaveLength(2);
+    expect(added[0]?.health().reasons.join()).toMatch(reason);
+    expect(old.health().ready).toBe(true);
+    await h.within(old.leave(), 10_000);
+    await allReady(added, 20_000);
+  });
+
+  test.each(WRONG)('a right one is admitted beside a wrong %s', async (_, options) => {
+    const { h, start, startOld, allReady } = deployment();
+    await startOld();
+    await start(2, options);
+    await h.clock.advance(20_000);
+    const added = await start(1);
+    await allReady(added, 60_000);
+    expect(added[0]?.store.get('order')).toBe('paid');
+  });
+
   test.each([1, 3])('a first deployment of %i becomes ready', async (count) => {
     const { h, start, stays, allReady } = deployment();
     const all = await start(count);
@@ -76,11 +106,25 @@ describe.each(Object.entries(SEEDS))('with %s as seed', (_, pick) => {
     await stays(10_000, all, true);
   });
 
+  test('a blue-green deployment that rotates the key gets the data', async () => {
+    const { start, startOld, allReady } = deployment();
+    await startOld(() => ({ cipher: keys(1, 2) }));
+    const green = await start(3, () => ({ cipher: keys(2, 1) }));
+    await allReady(green, 5000);
+    expect(green.map(({ store }) => store.get('order'))).toEqual(['paid', 'paid', 'paid']);
+  });
+
   test('replicas that acceptVersion keeps apart become ready', async () => {
     const { start, startOld, allReady } = deployment();
     await startOld(() => ({ acceptVersion: (version) => version !== '2' }));
     const green = await start(2, () => ({ applicationVersion: '2', acceptVersion: (version) => version === '2' }));
     await allReady(green, 10_000);
     expect(green[0]?.members()).toHaveLength(2);
+  });
+
+  test('one wrong name does not stop a first deployment', async () => {
+    const { start, allReady } = deployment();
+    const [right] = await Promise.all([start(2), start(1, () => ({ clusterName: 'typo' }))]);
+    await allReady(right, 20_000);
   });
 });
