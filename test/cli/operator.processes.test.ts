@@ -49,7 +49,7 @@ test('members filters, and prints no control characters', async () => {
   const web = await start({ tags: ['web', text], metadata: { [text]: text }, applicationVersion: text });
   const [table, json] = await Promise.all([
     run(['members']),
-    run(['members', '--tag', 'web', '--state', 'alive', '--json']),
+    run(['members', '--tag', 'web, web', '--state', 'alive,suspect', '--json']),
   ]);
   expect(table.stdout.trimEnd().split('\n')).toHaveLength(3);
   expect(JSON.parse(json.stdout)).toMatchObject([{ id: web.id, version: text, metadata: { [text]: text } }]);
