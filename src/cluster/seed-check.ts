@@ -72,7 +72,7 @@ export class SeedCheck implements Extension, SeedVerdict {
   }
 
   perform({ type }: { readonly type: string }): void {
-    if (type === 'lookup' && this.#isSeeking) this.#schedule(this.#probe.pauseMs);
+    if (type === 'lookup' && (this.#isSeeking || this.#mayLoad)) this.#schedule(this.#probe.pauseMs);
     // Not in the middle of the core's effects.
     if (type === 'first-join-ended') void Promise.resolve().then(() => this.#checkUnchecked());
   }

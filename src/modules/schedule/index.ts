@@ -1,7 +1,8 @@
 /** `isogossip/schedule`: runs a function on a cron schedule, on one member of the cluster at each firing. */
 import { GossipError } from '../../base/errors.js';
+import { hasLoadingStores } from '../../cluster/module-host.js';
 import type { Locks } from '../lock/index.js';
-import { checkArguments, readSettings, type ScheduledRun, type ScheduleOptions, storesWaitOf } from './options.js';
+import { checkArguments, readSettings, type ScheduledRun, type ScheduleOptions } from './options.js';
 import { Schedule } from './schedule.js';
 
 export type { ScheduledRun, ScheduleEvents, ScheduleOptions } from './options.js';
@@ -37,6 +38,6 @@ export function once(
   checkArguments(name, expression, run);
   return new Schedule(locks, name, expression, run, {
     ...readSettings(options),
-    mustWait: storesWaitOf(locks.cluster),
+    mustWait: () => hasLoadingStores(locks.cluster),
   });
 }

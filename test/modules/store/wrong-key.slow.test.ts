@@ -1,5 +1,5 @@
 /** A member that a seed refuses does not take an empty store for the cluster's data. */
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
 import { json } from '../../../src/codec/json.js';
 import { type Cluster, type ClusterOptions, defineMessage, type Transport } from '../../../src/index.js';
@@ -134,13 +134,10 @@ describe('a deploy with a wrong key', () => {
   test('runs no job of once on its empty store', async () => {
     const { h, old, start } = await running();
     const member = await start(2);
-    // The voters date their first term by the platform's clock.
-    const now = vi.spyOn(Date, 'now').mockImplementation(() => h.clock.epochMs + h.clock.now());
-    onTestFinished(() => now.mockRestore());
-    const locks = await h.within(createLocks(member, { voters: [member.address] }), 25_000);
+    const locks = await h.within(createLocks(member, { voters: [member.address], clock: h.clock }), 25_000);
     let runs = 0;
     once(locks, 'report', '* * * * * *', () => runs++);
-    await h.clock.advance(40_000);
+    await h.clock.advance(100_000);
     expect(runs).toBe(0);
     await h.within(old.leave(), 10_000);
     await h.until(() => runs > 0, 20_000);
@@ -156,6 +153,21 @@ describe('a deploy with a wrong key', () => {
     await h.until(() => right.health().ready, 20_000);
     expect(right.store.get('order')).toBe('paid');
   });
+});
+
+test('a replica that joins an alias late becomes ready', async () => {
+  const h = new Harness();
+  const inner = h.network.transport({ address: 'replica' });
+  const resolve = (to: string) => (to === 'alias' ? 'worker' : to);
+  const replica = await h.member({
+    transport: { ...inner, send: (to, frame, options) => inner.send(resolve(to), frame, options) },
+  });
+  await createStore(replica);
+  await h.member({ join: 'replica', transport: h.network.transport({ address: 'worker' }) });
+  await h.clock.advance(500);
+  await h.within(replica.join('alias'), 1000);
+  await h.clock.advance(10_000);
+  expect(replica.health()).toMatchObject({ ready: true, reasons: [] });
 });
 
 describe('a script', () => {
