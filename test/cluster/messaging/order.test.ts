@@ -79,6 +79,17 @@ describe('with an asynchronous schema', () => {
     expect(heard).toEqual(['checked 3', 'gap']);
   });
 
+  test("a leaf's data that makes a schema throw causes no gap", async () => {
+    const { harness, a, b, heard, answer } = await talking();
+    const leaf = await harness.leafAt(a);
+    b.on('gap', () => heard.push('gap'));
+    await harness.within(leaf.broadcast(defineMessage(129), 'no URL'), 1000);
+    await harness.clock.advance(1000);
+    answer('no URL', new TypeError('Invalid URL'));
+    await harness.clock.advance(10);
+    expect([heard, b.stats().messagesInvalid]).toEqual([[], 1]);
+  });
+
   test('a stopped handler or closed member receives nothing more', async () => {
     const { harness, b, heard, stop, answer, say } = await talking();
     await say(1);
