@@ -24,7 +24,7 @@ export class Lock implements AsyncDisposable {
   readonly #owner: LockOwner;
   readonly #claim: number;
   readonly #lost = new AbortController();
-  readonly #signal = leaseSignal(this.#lost, () => this.#owner.expire());
+  readonly #signal = leaseSignal(this.#lost, () => this.#check());
   #released: Promise<void> | undefined;
 
   /** @internal Use `Locks.acquire`. */
@@ -46,7 +46,7 @@ export class Lock implements AsyncDisposable {
    * Aborts with `ERR_LOCK_LOST` when the lock is lost, or ended by `close()` or `leave()`. It does
    * not abort at {@link release}, or while this member is still waiting to learn from the voters
    * whether the lock was lost (see {@link remainingMs}). After a pause it aborts late, unless you
-   * call its `throwIfAborted()`, which reads the clock.
+   * call its `throwIfAborted()`, which reads the clock. That also throws during such a wait.
    */
   get signal(): AbortSignal {
     return this.#signal;
@@ -71,7 +71,8 @@ export class Lock implements AsyncDisposable {
    */
   async extend(): Promise<number> {
     if (this.#released) throw this.#error('was released');
-    this.signal.throwIfAborted();
+    this.#owner.expire();
+    if (this.signal.aborted) throw this.signal.reason;
     await this.#owner.extend(this.#claim);
     return this.remainingMs;
   }
@@ -94,6 +95,13 @@ export class Lock implements AsyncDisposable {
   lose(isClosed: boolean, hasBackend: boolean): void {
     const expired = `was lost: it was not renewed by ${hasBackend ? 'the backend' : 'a majority of the voters'} in time`;
     this.#lost.abort(this.#error(isClosed ? 'was ended by close() or leave()' : expired));
+  }
+
+  /** After a sleep, only the voters know whether the lock is still held. The signal does not abort until they respond. */
+  #check(): void {
+    this.#owner.expire();
+    if (this.#released || this.signal.aborted || this.remainingMs > 0) return;
+    throw this.#error('may have been lost, because this host has slept or its clock has jumped');
   }
 
   #error(how: string): GossipError {

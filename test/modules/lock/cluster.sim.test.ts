@@ -467,6 +467,31 @@ describe('when the clocks of a holder disagree', () => {
     await expect(lock.extend()).rejects.toMatchObject({ code: 'ERR_LOCK_LOST' });
   });
 
+  test('throwIfAborted() stops a holder that has just woken', async () => {
+    const { harness, mine, lock, sleep } = await disagreeing();
+    const write = vi.fn();
+    const edit = watch(
+      mine.withLock('b', async (_token, signal) => {
+        await sleep(2 * TTL_MS);
+        expect(() => lock.signal.throwIfAborted()).toThrow('lock a may have been lost');
+        signal.throwIfAborted();
+        write();
+      }),
+    );
+    await harness.until(() => edit.done, 3 * TTL_MS);
+    expect(edit.error).toMatchObject({ code: 'ERR_LOCK_LOST', message: expect.stringContaining('lock b may have') });
+    expect(write).not.toHaveBeenCalled();
+  });
+
+  test('throwIfAborted() passes a confirmed or released lock', async () => {
+    const { harness, lock, set } = await disagreeing();
+    set(20_000);
+    await harness.within(lock.extend(), 100);
+    expect(() => lock.signal.throwIfAborted()).not.toThrow();
+    await harness.within(lock.release(), 2000);
+    expect(() => lock.signal.throwIfAborted()).not.toThrow();
+  });
+
   test('an unconfirmed lock is lost after a quarter TTL', async () => {
     const { harness, clusters, lock, set } = await disagreeing();
     for (const voter of clusters.slice(0, 2)) await voter.close();
