@@ -25,7 +25,7 @@ const SEEDS: Record<string, ((n: number, count: number) => number) | undefined> 
 };
 
 describe.each(Object.entries(SEEDS))('with %s as seed', (_, pick) => {
-  function deployment() {
+  function deployment(balancerMs = 0) {
     const h = new Harness();
     const running = new Set<string>();
     let [started, connections] = [0, 0];
@@ -35,9 +35,12 @@ describe.each(Object.entries(SEEDS))('with %s as seed', (_, pick) => {
       let target: string | undefined;
       return {
         ...inner,
-        send(to, frame, options) {
-          if (to === 'balancer') target ??= connect();
-          return inner.send(to === 'balancer' ? (target as string) : to, frame, options);
+        async send(to, frame, options) {
+          if (to !== 'balancer') return inner.send(to, frame, options);
+          target ??= connect();
+          const replica = target;
+          if (balancerMs > 0) await new Promise<void>((resolve) => h.clock.schedule(balancerMs, resolve));
+          return inner.send(replica, frame, options);
         },
         request: (to, frame, options) => inner.request(to === 'balancer' ? connect() : to, frame, options),
         disconnect(to) {
@@ -86,6 +89,12 @@ describe.each(Object.entries(SEEDS))('with %s as seed', (_, pick) => {
     expect(old.health().ready).toBe(true);
     await h.within(old.leave(), 10_000);
     await allReady(added, 20_000);
+  });
+
+  test('two with a wrong name wait behind a slow seed', async () => {
+    const { start, startOld, stays } = deployment(1000);
+    await startOld();
+    await stays(40_000, await start(2, () => ({ clusterName: 'typo' })), false);
   });
 
   test.each(WRONG)('a right one is admitted beside a wrong %s', async (_, options) => {
