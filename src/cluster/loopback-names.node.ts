@@ -5,7 +5,7 @@
 import { networkInterfaces } from 'node:os';
 import { GossipError } from '../base/errors.js';
 import { readAddresses } from '../base/read-options.js';
-import { type Address, isIp, isLoopback, parseAddress } from '../transport/address.js';
+import { type Address, isIp, isLoopback, isWildcard, parseAddress } from '../transport/address.js';
 import { createDeadline } from '../transport/deadline.js';
 import { createLookup, type Resolver } from '../transport/resolver.js';
 import type { Transport } from '../transport/transport.js';
@@ -31,15 +31,15 @@ export async function checkLoopbackNames(transport: Transport, join: unknown): P
   // One transport that other hosts can reach is enough.
   if (!first || !names.every(Boolean)) return;
   const { option, name, ip } = first;
-  // Whoever writes `localhost` means one host, whose other members may have any of its addresses.
-  const isRemote = (seedIp: string) => !isLoopback(seedIp) && !(isLoopback(name) && isOwnAddress(seedIp));
+  const isRemote = (seedIp: string) => !isLoopback(seedIp) && !isWildcard(seedIp) && !isOwnAddress(seedIp);
   const found = await Promise.all(seeds.map((seed) => resolveSeed(seed, all[0]?.resolver)));
   const remote = seeds.find((_, at) => found[at]?.some(isRemote));
   if (remote === undefined) return;
   throw new GossipError(
     'ERR_ADDRESS',
     `${option}: the name ${name} means loopback${ip === name ? '' : ` (${ip}) on this host`}, ` +
-      `so the seed ${remote} cannot reach this member; write this host's IP address in its place`,
+      `so the seed ${remote} cannot reach this member; ` +
+      "write this host's IP address in its place, or 127.0.0.1 behind a tunnel or proxy",
   );
 }
 
@@ -49,10 +49,9 @@ async function findLoopbackName({ bind, advertise, resolver }: OwnHosts): Promis
     const [ip = ''] = isLoopback(name) ? [name] : await resolve({ kind: 'name', host: name, port: 1 }, resolver);
     return isLoopback(ip) ? { option, name, ip } : undefined;
   };
-  // Other hosts resolve an advertised name themselves, so its meaning here matters only on a loopback port.
-  // Such a port with another advertised address is behind a proxy.
-  if (advertise && [advertise, bind ?? ''].some(isLoopback)) return check('advertise', advertise);
-  return check('bind', bind);
+  if (advertise && isLoopback(advertise)) return check('advertise', advertise);
+  // Other hosts resolve an advertised name themselves, and a proxy may lead from there to a loopback port.
+  return advertise && isLoopback(bind ?? '') ? undefined : check('bind', bind);
 }
 
 async function resolveSeed(seed: string, resolver: Resolver | undefined): Promise<string[]> {

@@ -1,5 +1,7 @@
 /** Host names in `bind` and `advertise` that mean loopback. No socket is opened. */
-import { expect, test } from 'vitest';
+import { syncBuiltinESMExports } from 'node:module';
+import os from 'node:os';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { checkLoopbackNames } from '../../src/cluster/loopback-names.node.js';
 import { createCluster } from '../../src/index.node.js';
 import { httpTransport } from '../../src/transport/http/http.js';
@@ -31,7 +33,6 @@ test.each([
   ['bound localhost', sockets('localhost:7946'), 'web2', LOCALHOST],
   ['advertised localhost', sockets(':7946', 'localhost'), 'web2', LOCALHOST],
   ['an advertised URL', webSocketTransport({ advertise: 'ws://localhost:1', resolver }), 'ws://web2', LOCALHOST],
-  ['an advertised name on a loopback port', sockets('127.0.0.1:0', 'web1'), 'web2', /^advertise: the name web1/],
 ])('the start fails with %s', async (_, transport, join, message) => {
   await expect(createCluster({ transport, join })).rejects.toMatchObject({
     code: 'ERR_ADDRESS',
@@ -47,7 +48,21 @@ test.each([
   ['a loopback IP address', sockets('127.0.0.1:7946'), 'web2'],
   ['a name that other hosts resolve', sockets(':7946', 'web1'), 'web2'],
   ['a proxy in front of localhost', sockets('localhost:7946', 'web3'), 'web2'],
+  ['a proxy under the name of this host', sockets('127.0.0.1:3000', 'web1:443'), 'web2'],
+  ['wildcard seeds', sockets('localhost:7946'), '0.0.0.0:7947,[::]:7948'],
   ['a second transport', several([sockets('web1:7946'), webSockets('web3:80')]), 'ws://web2'],
 ])('the check accepts %s', async (_, transport, join) => {
   await expect(checkLoopbackNames(transport, join)).resolves.toBeUndefined();
+});
+
+test('a seed at an address of this host is not remote', async () => {
+  const eth0 = [{ address: '203.0.113.1' } as os.NetworkInterfaceInfo];
+  const spy = vi.spyOn(os, 'networkInterfaces').mockReturnValue({ eth0 });
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    spy.mockRestore();
+    syncBuiltinESMExports();
+  });
+  await expect(checkLoopbackNames(sockets('web1:7946'), '203.0.113.1:7947')).resolves.toBeUndefined();
+  await expect(checkLoopbackNames(sockets('web1:7946'), '203.0.113.1:7947,web2')).rejects.toThrow(BIND);
 });
