@@ -1,7 +1,7 @@
 /** Seeds and addresses as people type them. No error may show a password. */
 import { inspect } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
-import { readAddresses } from '../../src/base/read-options.js';
+import { hidePassword, readAddresses } from '../../src/base/read-options.js';
 import { readArgs } from '../../src/cli/args.js';
 import { connect as connectCli } from '../../src/cli/connect.js';
 import { connect } from '../../src/client/index.js';
@@ -11,6 +11,8 @@ test.each([
   ['a:1;b:2; c;', ['a:1', 'b:2', 'c']],
   ['ws://a:1;ws://b/x; srv+ws://c', ['ws://a:1', 'ws://b/x', 'srv+ws://c']],
   ['https://a/b;c=d', ['https://a/b;c=d']],
+  ['/gossip;v=1?a=1;b=2', ['/gossip;v=1?a=1;b=2']],
+  ['wss://a/gossip?day=1;at=12:30', ['wss://a/gossip?day=1;at=12:30']],
   ['ws://a:1/@x,ws://[::1]:2/@y,ws://c/?to=a:b@c', ['ws://a:1/@x', 'ws://[::1]:2/@y', 'ws://c/?to=a:b@c']],
 ])('%s is read as its seeds', (text, seeds) => {
   expect(readAddresses(text)).toEqual(seeds);
@@ -53,4 +55,8 @@ test.each([
     lines.push(error);
   }
   expect(inspect(lines, { depth: 10, maxArrayLength: null })).not.toContain('secret');
+});
+
+test('reading addresses needs no lookbehind, which old Safari lacks', () => {
+  expect(`${readAddresses}${hidePassword}`).not.toMatch(/\(\?<[=!]/);
 });
