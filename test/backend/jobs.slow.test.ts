@@ -20,17 +20,17 @@ const overdue = (cluster: Cluster) => cluster.health().reasons.filter((reason) =
 const jobsOf = (cluster: Cluster) => new Jobs(cluster, new Reloads(), { replicas: 1, autoRecover: false });
 
 /** One job, with its times in seconds from the start. */
-function job(expression: string, options: ScheduleOptions = {}, run?: () => unknown) {
+function job(expression: string, options: ScheduleOptions = {}, run?: (signal: AbortSignal) => unknown) {
   vi.setSystemTime(START_MS);
   const runs: number[] = [];
   const delaysMs: number[] = [];
   const reported = new Set<number>();
   const start = async (latencyMs = 1) => {
     const locks = await open(latencyMs);
-    const record = ({ at }: { at: Date }) => {
+    const record = ({ at, signal }: { at: Date; signal: AbortSignal }) => {
       runs.push(secondOf(at));
       delaysMs.push(Date.now() - +at);
-      return run?.();
+      return run?.(signal);
     };
     const schedule = once(locks, 'job', expression, record, options);
     schedule.on('skipped', ({ at }) => reported.add(secondOf(at)));
@@ -382,6 +382,26 @@ describe('failing schedules', () => {
     expect([runs, failing(locks)]).toEqual([2, NAMED]);
     await until(165);
     expect(failing(locks)).toEqual([]);
+  });
+
+  test('a failure stays a minute while other replicas run', async () => {
+    const { start } = job('*/10 * * * * *', {}, () => Promise.reject(new Error('no worker')));
+    const first = await start(100);
+    await until(35);
+    await start();
+    await until(75);
+    expect(failing(first)).toEqual(NAMED);
+    await until(125);
+    expect(failing(first)).toEqual([]);
+  });
+
+  test('a run that throws because it was interrupted is not named', async () => {
+    const run = (signal: AbortSignal) => new Promise((_, reject) => signal.addEventListener('abort', reject));
+    const locks = await job('30 */2 * * * *', {}, run).start();
+    await until(31);
+    world.backend.stop();
+    await until(60);
+    expect([locks.cluster.stats()['schedule.failed'], failing(locks)]).toEqual([1, []]);
   });
 
   test('a failure ends when another replica has taken over', async () => {
