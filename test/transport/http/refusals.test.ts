@@ -1,0 +1,31 @@
+/** When a refused HTTP request proves that its frames have not arrived. Time is virtual, and `fetch` is a mock. */
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { isRefused } from '../../../src/base/errors.js';
+import { isNotRun } from '../../../src/base/not-run.js';
+import { httpTransport } from '../../../src/transport/http/http.js';
+import { createFakeHost } from '../../support/contract/fake-host.js';
+
+const PEER = 'http://peer.test/';
+
+beforeEach(() => void vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] }));
+afterEach(() => void vi.useRealTimers().unstubAllGlobals());
+
+const accept = async () => new Response(null, { status: 204 });
+const refuse = () => Promise.reject(Object.assign(new Error('refused'), { code: 'ECONNREFUSED' }));
+
+/** A transport whose requests end in these ways. `send` resolves with its error. */
+async function start(...results: (() => Promise<Response>)[]) {
+  const transport = httpTransport({ advertise: 'http://self.test/', fetch: () => (results.shift() ?? refuse)() });
+  await transport.start(createFakeHost());
+  const send = () =>
+    transport.send(PEER, new Uint8Array(10), { reliable: true, connection: 'shared' }).catch((error) => error);
+  return { send, renew: () => transport.renew?.(PEER) };
+}
+
+test('a refusal on Deno may follow an arrival', async () => {
+  vi.stubGlobal('Deno', {});
+  const { send } = await start(accept, refuse, refuse);
+  await send();
+  const [first, second] = [await send(), await send()];
+  expect([isRefused(first), isNotRun(first), isNotRun(second)]).toEqual([true, false, true]);
+});
