@@ -55,9 +55,11 @@ export class Leaves {
       if (row?.via && row.via !== context.self.id && isActive(row)) context.send(row, packet, true);
       else {
         context.drop('packetsForOthers', packet.to);
-        // A request from the inbox of another gateway may have reached the leaf there.
+        // A request from the inbox of another gateway may have reached the leaf there. If that gateway is its sender's,
+        // only its age tells.
+        const isOlder = !!row && packet.messageId < row.incarnation;
         const isPassedOn = hop !== undefined && hop !== (context.members.get(packet.from)?.via ?? packet.from);
-        if (row?.via) this.#bounce(packet, failed, isPassedOn ? Uint8Array.of(MAY_HAVE_RUN) : undefined);
+        if (row?.via) this.#bounce(packet, failed, isPassedOn || isOlder ? Uint8Array.of(MAY_HAVE_RUN) : undefined);
       }
     }
   }

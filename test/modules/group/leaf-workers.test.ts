@@ -1,0 +1,72 @@
+/** `requestAny` with workers that are leaves. */
+import { expect, test, vi } from 'vitest';
+import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
+import type { Cluster } from '../../../src/index.js';
+import { createGroup } from '../../../src/modules/group/index.js';
+import { code, Harness } from '../../support/cluster-harness.js';
+import type { PairSocket } from '../../support/socket-pair.js';
+import { TRUSTING } from '../../support/trusting.js';
+import { never, once } from './fleet.js';
+
+/** A worker at the gateway `a`, which hangs. It can move to `b`. The frames from `a` to `b` can be held back. */
+async function world() {
+  const h = new Harness();
+  const apiClock = { epochMs: h.clock.epochMs, now: () => h.clock.now(), schedule: h.clock.schedule.bind(h.clock) };
+  const link: { held?: Promise<void> } = {};
+  const [api, a, b] = (await h.members(3, (index) => {
+    const transport = h.network.transport({ address: `m${index}` });
+    const { send } = transport;
+    transport.send = async (to, ...rest) => {
+      if (index === 1 && to === 'm2') await link.held;
+      return send(to, ...rest);
+    };
+    return { transport, logger: {}, clock: index === 0 ? apiClock : h.clock };
+  })) as [Cluster, Cluster, Cluster];
+  const gatewayAt = (member: Cluster, url: string) =>
+    createGateway(member, { ...TRUSTING, url, authorize: () => ({ tags: ['worker'] }) });
+  const [first, second] = [await gatewayAt(a, 'wss://a/'), await gatewayAt(b, 'wss://b/')];
+  const url = 'wss://balancer/';
+  const gateways = new Map([[url, first]]);
+  const accepts = [first, second].map((gateway) => vi.spyOn(gateway, 'accept'));
+  const worker = await h.leaf(gateways);
+  await h.within(worker.join(), 5000);
+  const handler = vi.fn(never);
+  worker.handle(once, handler);
+  await h.clock.advance(500);
+  /** Breaks the worker's connection. */
+  const moveTo = (next?: Gateway) => {
+    if (next) gateways.set(url, next);
+    else gateways.clear();
+    for (const [socket] of accepts.flatMap(({ mock }) => mock.calls)) (socket as unknown as PairSocket).terminate();
+  };
+  return { h, api, a, second, worker, handler, link, moveTo, b, apiClock };
+}
+
+test.each(['api', 'a'] as const)('a call of %s from a moved inbox may have run', async (caller) => {
+  const all = await world();
+  const { h, b, second, worker, handler, link, moveTo } = all;
+  // With a clock that has jumped ahead, the call does not look older than the move.
+  if (caller === 'api') Object.assign(all.apiClock, { epochMs: h.clock.epochMs + 2000 });
+  const result = createGroup(all[caller], { tag: 'worker' })
+    .requestAny(once, 1)
+    .catch((error) => error);
+  await h.clock.advance(10);
+  let release = () => {};
+  link.held = new Promise((resolve) => (release = resolve));
+  moveTo(second);
+  await h.until(() => worker.self.via === b.id, 2000);
+  moveTo();
+  await h.clock.advance(10);
+  release();
+  expect(await h.within(result, 200)).toEqual(code('ERR_UNREACHABLE', /by a gateway; the request may have run/));
+  expect(handler).toHaveBeenCalledOnce();
+});
+
+test('a call to a disconnected worker has not run', async () => {
+  const { h, api, moveTo } = await world();
+  const group = createGroup(api, { tag: 'worker' });
+  moveTo();
+  await h.clock.advance(10);
+  const result = group.requestAny(once, 1).catch((error) => error);
+  expect(await h.within(result, 200)).toEqual(code('ERR_UNREACHABLE', /by a gateway$/));
+});
