@@ -1,9 +1,10 @@
 /** `requestAny` moves a call to the next worker only if it certainly has not run. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
 import { type Cluster, type ClusterOptions, defineRequest, defineStream } from '../../../src/index.js';
 import { createGroup } from '../../../src/modules/group/index.js';
 import { code, Harness, recorder } from '../../support/cluster-harness.js';
+import type { PairSocket } from '../../support/socket-pair.js';
 import { TRUSTING } from '../../support/trusting.js';
 import { never, once, work } from './fleet.js';
 
@@ -137,21 +138,43 @@ test('a call outlasts a gateway that leaves without its ack', async () => {
   expect([result, runs]).toEqual([undefined, ['first']]);
 });
 
-test('a gateway that leaves refuses the calls in its backlog', async () => {
+/** A tab, and two workers that are its gateways. `socket` is the gateway's end of its connection. */
+async function tabAtWorkers() {
   const h = new Harness();
+  const runs: unknown[] = [];
   const workers = await h.members(2, () => ({ tags: ['worker'], logger: recorder() }));
   const gateways = new Map<string, Gateway>();
   for (const worker of workers) {
     const url = `wss://${worker.address}/`;
     gateways.set(url, await createGateway(worker, { ...TRUSTING, url }));
-    worker.handle(once, () => worker.id);
+    worker.handle(once, ({ data }) => runs.push(data) && worker.id);
   }
+  const accepts = [...gateways.values()].map((gateway) => vi.spyOn(gateway, 'accept'));
   const tab = await h.leaf(gateways);
   await h.within(tab.join(), 5000);
   const [own, other] = (tab.self.via === workers[0]?.id ? workers : workers.reverse()) as [Cluster, Cluster];
-  own.shell.backlog.add = () => {};
+  const socket = accepts.flatMap(({ mock }) => mock.calls)[0]?.[0] as unknown as PairSocket;
   const group = createGroup(tab, { tag: 'worker' });
-  const calls = Promise.all(workers.map(() => group.requestAny(once, 1)));
+  const callBoth = () => Promise.all([1, 2].map((n) => group.requestAny(once, n).catch((error) => error)));
+  return { h, own, other, socket, runs, callBoth };
+}
+
+test('a call that crosses the leave of its gateway moves on', async () => {
+  const { h, own, other, socket, runs, callBoth } = await tabAtWorkers();
+  socket.peer?.hold();
+  const calls = callBoth();
+  await h.clock.advance(10);
+  void own.leave({ timeoutMs: 0 });
+  expect([await h.within(calls, 5000), runs.sort()]).toEqual([
+    [other.id, other.id],
+    [1, 2],
+  ]);
+});
+
+test('a gateway that leaves refuses the calls in its backlog', async () => {
+  const { h, own, other, callBoth } = await tabAtWorkers();
+  own.shell.backlog.add = () => {};
+  const calls = callBoth();
   await h.clock.advance(200);
   void own.leave({ timeoutMs: 0 });
   expect(await h.within(calls, 5000)).toEqual([other.id, other.id]);
