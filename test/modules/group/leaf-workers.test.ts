@@ -3,7 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
 import type { Cluster } from '../../../src/index.js';
 import { createGroup } from '../../../src/modules/group/index.js';
-import { code, Harness } from '../../support/cluster-harness.js';
+import { code, Harness, recorder } from '../../support/cluster-harness.js';
 import type { PairSocket } from '../../support/socket-pair.js';
 import { TRUSTING } from '../../support/trusting.js';
 import { never, once } from './fleet.js';
@@ -11,7 +11,12 @@ import { never, once } from './fleet.js';
 /** A worker at the gateway `a`, which hangs. It can move to `b`. The frames from `a` to `b` can be held back. */
 async function world() {
   const h = new Harness();
-  const apiClock = { epochMs: h.clock.epochMs, now: () => h.clock.now(), schedule: h.clock.schedule.bind(h.clock) };
+  // It is ahead, so that its calls do not look older than a move.
+  const apiClock = {
+    epochMs: h.clock.epochMs + 1500,
+    now: () => h.clock.now(),
+    schedule: h.clock.schedule.bind(h.clock),
+  };
   const link: { held?: Promise<void> } = {};
   const [api, a, b] = (await h.members(3, (index) => {
     const transport = h.network.transport({ address: `m${index}` });
@@ -20,7 +25,7 @@ async function world() {
       if (index === 1 && to === 'm2') await link.held;
       return send(to, ...rest);
     };
-    return { transport, logger: {}, clock: index === 0 ? apiClock : h.clock };
+    return { transport, logger: recorder(), clock: index === 0 ? apiClock : h.clock };
   })) as [Cluster, Cluster, Cluster];
   const gatewayAt = (member: Cluster, url: string) =>
     createGateway(member, { ...TRUSTING, url, authorize: () => ({ tags: ['worker'] }) });
@@ -39,14 +44,12 @@ async function world() {
     else gateways.clear();
     for (const [socket] of accepts.flatMap(({ mock }) => mock.calls)) (socket as unknown as PairSocket).terminate();
   };
-  return { h, api, a, second, worker, handler, link, moveTo, b, apiClock };
+  return { h, api, a, second, worker, handler, link, moveTo, b };
 }
 
 test.each(['api', 'a'] as const)('a call of %s from a moved inbox may have run', async (caller) => {
   const all = await world();
   const { h, b, second, worker, handler, link, moveTo } = all;
-  // With a clock that has jumped ahead, the call does not look older than the move.
-  if (caller === 'api') Object.assign(all.apiClock, { epochMs: h.clock.epochMs + 2000 });
   const result = createGroup(all[caller], { tag: 'worker' })
     .requestAny(once, 1)
     .catch((error) => error);
