@@ -69,6 +69,11 @@ export class Queries<T> {
     return this.#last.get(name) ?? this.#query(name).answer;
   }
 
+  /** Whether the name has ever had an answer. */
+  knows(name: string): boolean {
+    return this.#last.has(name);
+  }
+
   #query(name: string): Query<T> {
     let query = this.#pending.get(name);
     if (!query) {

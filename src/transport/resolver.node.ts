@@ -6,6 +6,7 @@ import { Resolver as DnsResolver, lookup } from 'node:dns/promises';
 import { GossipError } from '../base/errors.js';
 import { readOptions } from '../base/read-options.js';
 import type { Resolver } from './resolver.js';
+import { isOutage } from './resolver-queries.js';
 
 /** Options of {@link systemResolver}. */
 export interface SystemResolverOptions {
@@ -55,14 +56,14 @@ export function systemResolver(options: SystemResolverOptions = {}): Resolver {
   const byServers = async (host: string) => {
     const dns = client();
     const responses = await Promise.allSettled([dns.resolve4(host), dns.resolve6(host)]);
-    return responses.flatMap((response) => (response.status === 'fulfilled' ? response.value : []));
+    const found = responses.flatMap((response) => (response.status === 'fulfilled' ? response.value : []));
+    if (found.length > 0) return found;
+    const failures = responses.flatMap((response) => (response.status === 'rejected' ? response.reason : []));
+    // The system's "not found" must not hide that the servers are away.
+    return bySystem(host).catch((error) => Promise.reject(failures.find((cause) => isOutage({ cause })) ?? error));
   };
   return {
-    async lookupIp(host) {
-      if (!servers) return bySystem(host);
-      const found = await byServers(host);
-      return found.length > 0 ? found : bySystem(host);
-    },
+    lookupIp: servers ? byServers : bySystem,
     async lookupSrv(name) {
       const records = await client()
         .resolveSrv(name)

@@ -53,6 +53,8 @@ export interface Lookup {
    * @throws {GossipError} `ERR_RESOLVE` if there are no endpoints.
    */
   behind(key: string, address: Address, tls?: TlsDialer): Promise<string[]>;
+  /** A host's IP addresses for one new connection, from the last answer if need be. The host is the key of `failed`. */
+  ips(host: string): Promise<string[]>;
   /** The SRV records to dial, in order, and from the last answer if need be. @throws {GossipError} `ERR_RESOLVE` */
   srv(name: string): Promise<SrvRecord[]>;
   /**
@@ -175,13 +177,22 @@ export function createLookup({ resolver, preferIPv6 = false, warn }: LookupOptio
   const behindHost = async ({ host, port = 0 }: Exclude<Address, { kind: 'srv' }>, ask = current) =>
     (await lookupIps(host, ask)).map((ip) => ({ host: ip, port }));
 
+  // A name that never resolves may be reached in another way, such as through a proxy. Any other failure is passed on,
+  // because voters would take the one member that responds at the name for all that it lists.
+  const unlessKnown = (name: string) => (error: unknown) => {
+    if (ipQueries.knows(name)) throw error;
+    return [];
+  };
+
   const warned = new Set<string>();
   const behindTls = async (text: string, url: UrlAddress, tls?: TlsDialer): Promise<string[]> => {
     const at = (port = 0, fragment = '') => formatAddress({ ...url, srv: false, port: port || undefined, fragment });
     const records = url.srv ? await allSrv(url.host) : [];
     const byName = url.srv ? [...new Set(records.map(({ port }) => at(port)))] : [text];
     if (!tls) return byName;
-    const found = await (url.srv ? srvEndpoints(url.host, records, current) : behindHost(url)).catch(() => []);
+    const found = await (url.srv
+      ? srvEndpoints(url.host, records, current).catch(() => [])
+      : behindHost(url).catch(unlessKnown(url.host)));
     if (!found.every(({ host }) => isIp(host)))
       throw new GossipError('ERR_RESOLVE', `DNS failed for a target of ${text}`);
     const ips = [...new Set(found.map(({ host }) => host))];
@@ -200,8 +211,7 @@ export function createLookup({ resolver, preferIPv6 = false, warn }: LookupOptio
     const at = ({ host, port }: Endpoint) => formatAddress({ ...url, srv: false, host, port: port || undefined });
     if (url.srv) return (await behindSrv(url.host)).map(at);
     if (isIp(url.host)) return [text];
-    // A failure is not fatal: the dialler may reach the name in another way, such as through a proxy.
-    const found = await behindHost(url).catch(() => []);
+    const found = await behindHost(url).catch(unlessKnown(url.host));
     return [...found.map(at), text];
   };
 
@@ -213,6 +223,7 @@ export function createLookup({ resolver, preferIPv6 = false, warn }: LookupOptio
       : behindHost(address, any);
 
   return {
+    ips: async (host) => (await lookupIps(host, forDial(host))).slice(0, ENDPOINTS_MAX),
     srv: (name) => srvToDial(name),
     prepare(address, isWanted) {
       if (address.kind === 'ip' || waiting >= NAMES_MAX) return;

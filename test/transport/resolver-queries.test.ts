@@ -122,6 +122,16 @@ test('an SRV list omits no target whose lookup fails', async () => {
   expect(await after(0, list('srv+wss://s'))).toBe('ERR_RESOLVE');
 });
 
+test.each(['ws://h:5/', 'wss://h:5/'])('%s stands for itself only if it never resolved', async (url) => {
+  const { dns, after, list } = setUp();
+  dns.fails = () => 'EAI_AGAIN';
+  expect(await list(url)).toEqual([url]);
+  dns.fails = () => undefined;
+  await list(url);
+  dns.fails = () => 'EAI_AGAIN';
+  expect(await after(0, list(url))).toBe('ERR_RESOLVE');
+});
+
 test('names are prepared once, in turns, and while wanted', async () => {
   const { dns, lookup, after, dial } = setUp();
   dns.delayMs = 1000;

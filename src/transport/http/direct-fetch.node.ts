@@ -1,14 +1,16 @@
 /**
  * Sends members' plain HTTP requests with `node:http` where the global `fetch` would take another way. It cannot choose
- * its local address, and on Bun and Deno it uses `HTTP_PROXY`, which rarely reaches the addresses of members.
+ * its local address or use an earlier answer of DNS, and on Bun and Deno it uses `HTTP_PROXY`, which rarely reaches the addresses of members.
  */
 import { Agent, type IncomingMessage, request } from 'node:http';
 import process from 'node:process';
-import { sourceAddress } from '../address.js';
+import { isIp, sourceAddress } from '../address.js';
+import type { Lookup } from '../resolver.js';
+import { netLookup, prepareUrls } from '../resolver-urls.js';
 
 interface Runtime {
   Bun?: { version: string; semver: { satisfies(version: string, range: string): boolean } };
-  Deno?: { permissions: { querySync(permission: { name: 'env'; variable: string }): { state: string } } };
+  Deno?: { permissions: { querySync(permission: { name: 'env' | 'net'; variable?: string }): { state: string } } };
 }
 
 /** An idle connection is closed after this time, before its server does so. Source: the default of Node's `fetch`. */
@@ -20,16 +22,37 @@ export class DirectFetch {
   readonly #httpProxy = proxyVariable('HTTP_PROXY');
   readonly #httpsProxy = proxyVariable('HTTPS_PROXY');
   readonly #avoidsProxy = this.#httpProxy !== undefined && !isOldBun();
+  readonly #names: Lookup | undefined;
   #agent: Agent | undefined;
+  #isClosed = false;
 
-  /** @param boundHost - returns the IP address that the member listens on. */
-  constructor(private readonly boundHost: () => string | undefined = () => undefined) {}
+  /**
+   * @param boundHost - returns the IP address that the member listens on.
+   * @param names - resolves the host names of `http:` URLs.
+   */
+  constructor(
+    private readonly boundHost: () => string | undefined = () => undefined,
+    names?: Lookup,
+  ) {
+    this.#names = mayDialIps() ? names : undefined;
+  }
+
+  /** As `Transport.prepare`. */
+  prepare(addresses: string): void {
+    if (this.#names) prepareUrls(this.#names, addresses, /^http:/i, () => !this.#isClosed);
+  }
 
   fetch(url: string, init: RequestInit): Promise<Response> {
     // With TLS, the global `fetch` has the application's certificates, and a proxy may be the only way to a public URL.
     if (!url.startsWith('http:')) return fetch(url, init);
-    const boundHost = this.boundHost();
-    const localAddress = boundHost && sourceAddress(boundHost, new URL(url).hostname.replace(/^\[|\]$/g, ''));
+    const host = new URL(url).hostname.replace(/^\[|\]$/g, '');
+    const names = this.#names;
+    if (names && !isIp(host))
+      return this.#request(url, init).catch((error) => {
+        names.failed(host);
+        throw error;
+      });
+    const localAddress = sourceAddress(this.boundHost(), host);
     return localAddress || this.#avoidsProxy ? this.#request(url, init, localAddress) : fetch(url, init);
   }
 
@@ -40,6 +63,7 @@ export class DirectFetch {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#agent?.destroy();
   }
 
@@ -50,7 +74,8 @@ export class DirectFetch {
   ): Promise<Response> {
     signal?.throwIfAborted();
     this.#agent ??= new Agent({ keepAlive: true, timeout: IDLE_MS });
-    const options = { method, headers: headers as Record<string, string>, agent: this.#agent, localAddress };
+    const lookup = this.#names && netLookup(this.#names);
+    const options = { method, headers: headers as Record<string, string>, agent: this.#agent, localAddress, lookup };
     const incoming = await new Promise<IncomingMessage>((resolve, reject) => {
       const outgoing = request(url, options, resolve).on('error', reject);
       const abort = () => {
@@ -98,6 +123,12 @@ function proxyVariable(name: string): string | undefined {
     !Deno || Deno.permissions.querySync({ name: 'env', variable }).state === 'granted';
   const names = Deno ? [name, 'ALL_PROXY'] : [name];
   return names.flatMap((one) => [one, one.toLowerCase()]).find((one) => mayRead(one) && process.env[one]);
+}
+
+/** Deno may be allowed to connect only to names. */
+function mayDialIps(): boolean {
+  const { Deno } = globalThis as Runtime;
+  return Deno ? Deno.permissions.querySync({ name: 'net' }).state === 'granted' : !isOldBun();
 }
 
 /** Its `node:http` is built on `fetch`, and uses the proxy too. */

@@ -7,6 +7,6 @@ import { type HttpTransport, type HttpTransportOptions, httpTransport as transpo
 
 /** Creates an HTTP transport. It opens nothing until the member starts. */
 export function httpTransport(options?: HttpTransportOptions): HttpTransport {
-  const created = transport(options, systemResolver(), (boundHost) => new DirectFetch(boundHost));
+  const created = transport(options, systemResolver(), (boundHost, names) => new DirectFetch(boundHost, names));
   return Object.assign(created, { isVacant: createIsVacant() });
 }

@@ -1,8 +1,10 @@
 /**
  * Dials `wss://name/path#ip=ADDRESS`: it connects to that address, and verifies the certificate for the name. With `ws`,
- * connections to IP addresses come from the bound address.
+ * connections to IP addresses come from the bound address, and names are resolved by `names`.
  */
 import { formatAddress, sourceAddress } from '../address.js';
+import type { Lookup } from '../resolver.js';
+import { netLookup } from '../resolver-urls.js';
 import { parseUrlAddress } from '../url-address.js';
 import type { WebSocketConstructor } from './client.js';
 import type { WebSocketLike } from './connection.js';
@@ -14,6 +16,7 @@ type WithOptions = new (url: string, ...options: unknown[]) => WebSocketLike;
 export function dialingIps(
   Client: WebSocketConstructor,
   boundHost?: () => string | undefined,
+  names?: Lookup,
 ): WebSocketConstructor | undefined {
   const isWs = Client.prototype instanceof PacedSocket;
   if (!isWs && !('Bun' in globalThis && Client === globalThis.WebSocket)) return undefined;
@@ -21,10 +24,12 @@ export function dialingIps(
     const address = parseUrlAddress(url);
     const ip = address.fragment.startsWith('ip=') ? address.fragment.slice(3) : undefined;
     const localAddress = sourceAddress(boundHost?.(), ip ?? address.host);
-    if (ip === undefined)
-      return isWs && localAddress
-        ? new (Client as WithOptions)(url, protocols, { localAddress })
-        : new Client(url, protocols);
+    if (ip === undefined) {
+      if (!isWs) return new Client(url, protocols);
+      const socket = new (Client as WithOptions)(url, protocols, { localAddress, lookup: names && netLookup(names) });
+      socket.addEventListener('error', () => names?.failed(address.host));
+      return socket;
+    }
     const target = formatAddress({ ...address, host: ip, fragment: '' });
     const headers = { host: new URL(url).host };
     // A TLS server name has no trailing dot.

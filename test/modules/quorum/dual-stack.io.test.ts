@@ -5,6 +5,8 @@ import { networkInterfaces } from 'node:os';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createCluster } from '../../../src/index.js';
 import { createElection } from '../../../src/modules/election/index.js';
+import { httpTransport } from '../../../src/transport/http/http.node.js';
+import { httpListener } from '../../../src/transport/http/listener.node.js';
 import { several } from '../../../src/transport/several.js';
 import { socketTransport } from '../../../src/transport/socket/socket.node.js';
 import type { Transport } from '../../../src/transport/transport.js';
@@ -38,6 +40,11 @@ describe.skipIf(!hasIpv6)('a dual-stack name', () => {
     ['IPv4 sockets', '', (port: number) => socketTransport({ bind: `127.0.0.1:${port}`, resolver })],
     ['IPv6 sockets', '', (port: number) => socketTransport({ bind: `[::1]:${port}`, resolver })],
     ['WebSockets', 'ws://', (port: number) => several([webSockets(`127.0.0.1:${port}`)])],
+    [
+      'HTTP',
+      'http://',
+      (port: number) => httpTransport({ listen: httpListener({ bind: `127.0.0.1:${port}` }), resolver }),
+    ],
   ])('elects one leader among %s', async (_, scheme, transport) => {
     const ports = [await freePort(), await freePort(), await freePort()];
     const join = ports.map((port) => `${scheme}localhost:${port}`);

@@ -1,0 +1,77 @@
+/** Members that advertise URLs with names, on real sockets, while the system's DNS fails. */
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { createCluster, defineRequest } from '../../src/index.js';
+import { httpTransport } from '../../src/transport/http/http.node.js';
+import { httpListener } from '../../src/transport/http/listener.node.js';
+import { systemResolver } from '../../src/transport/resolver.node.js';
+import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
+import { webSocketTransport } from '../../src/transport/websocket/websocket.node.js';
+import { freePort } from '../support/io/free-port.js';
+
+const dns = vi.hoisted(() => ({ code: '', ips: [] as string[], asked: [] as string[] }));
+vi.mock('node:dns/promises', async (original) => ({
+  ...(await original<object>()),
+  async lookup(host: string) {
+    dns.asked.push(host);
+    if (dns.code) throw Object.assign(new Error(dns.code), { code: dns.code });
+    return dns.ips.map((address) => ({ address }));
+  },
+}));
+beforeEach(() => void Object.assign(dns, { code: '', ips: ['127.0.0.1'], asked: [] }));
+
+const hello = defineRequest<null, number>('hello');
+const TRANSPORTS = {
+  http: (bind: string, advertise: string) => httpTransport({ advertise, listen: httpListener({ bind }) }),
+  ws: (bind: string, advertise: string) => webSocketTransport({ advertise, listen: webSocketListener({ bind }) }),
+};
+
+describe.each(['http', 'ws'] as const)('%s members', (scheme) => {
+  async function start() {
+    const port = await freePort();
+    const transport = TRANSPORTS[scheme](`127.0.0.1:${port}`, `${scheme}://localhost:${port}/`);
+    const warnings: string[] = [];
+    const cluster = await createCluster({ transport, logger: { warn: (line) => warnings.push(line) } });
+    onTestFinished(() => cluster.close());
+    cluster.handle(hello, () => 1);
+    return { cluster, transport, warnings, port };
+  }
+
+  test('open new connections while DNS fails', async () => {
+    const [a, b] = [await start(), await start()];
+    await a.cluster.join(b.cluster.address);
+    dns.code = 'EAI_AGAIN';
+    await vi.waitFor(async () => {
+      a.transport.disconnect?.(b.cluster.address);
+      b.transport.disconnect?.(a.cluster.address);
+      await a.cluster.request(b.cluster.id, hello, null, { timeoutMs: 1000 });
+      expect([...a.warnings, ...b.warnings].join()).toContain('DNS gives no answer');
+    }, 10_000);
+    expect(await a.cluster.request(b.cluster.id, hello, null)).toBe(1);
+  });
+
+  test('look up a member before the first dial', async () => {
+    const { transport } = await start();
+    transport.prepare?.(`other.test:1 ${scheme}://peer.test:1/`);
+    await vi.waitFor(() => expect(dns.asked).toContain('peer.test'));
+    expect(dns.asked).not.toContain('other.test');
+  });
+
+  test('report a refusal at every address of a name', async () => {
+    const { transport } = await start();
+    dns.ips = ['127.0.0.1', '127.0.0.2'];
+    const sent = transport.send(`${scheme}://localhost:${await freePort()}/`, new Uint8Array(8), {
+      reliable: true,
+      connection: 'shared',
+    });
+    await expect(sent).rejects.toMatchObject({ code: 'ERR_UNREACHABLE', cause: { code: 'ECONNREFUSED' } });
+    if (scheme === 'http') await expect(sent).rejects.toThrow('ECONNREFUSED');
+  });
+});
+
+test('servers that are away are not reported as "not found"', async () => {
+  dns.code = 'ENOTFOUND';
+  const resolver = systemResolver({ servers: [`127.0.0.1:${await freePort()}`], timeoutMs: 100 });
+  await expect(resolver.lookupIp('peer.test')).rejects.toMatchObject({
+    code: expect.stringMatching(/REFUSED|TIMEOUT/),
+  });
+});
