@@ -87,6 +87,16 @@ test('after a failed dial, a slow answer is awaited', async () => {
   expect(await after(300, dial('h:5'))).toBe('10.0.0.2');
 });
 
+test('each new connection to a URL finds a moved host', async () => {
+  const { dns, lookup, after } = setUp();
+  await lookup.ips('h');
+  dns.ips = { h: ['10.0.0.2'] };
+  expect(await lookup.ips('h')).toEqual(['10.0.0.2']);
+  Object.assign(dns, { delayMs: 300, ips: { h: ['10.0.0.3'] } });
+  lookup.failed('h');
+  expect(await after(300, lookup.ips('h'))).toEqual(['10.0.0.3']);
+});
+
 test('a name has one query, until it is given up', async () => {
   const { dns, after, dial, list } = setUp();
   dns.delayMs = 1e9;
