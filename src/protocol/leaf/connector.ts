@@ -33,7 +33,7 @@ const OVERLAP_MS = 1500;
 
 interface ConnectorContext extends Pick<Machine, 'nowMs' | 'random' | 'timers' | 'schedule' | 'emit' | 'count'> {
   readonly config: LeafConfig;
-  readonly requests: { failAll(why: string): void };
+  readonly requests: { failAll(why: string): void; cut(): void };
 }
 
 /** The other parts of the leaf. */
@@ -253,6 +253,7 @@ export class Connector {
   #disconnect(): void {
     const { core, leaf } = this;
     if (this.phase === 'current') leaf.currentEnded();
+    if (this.isAttached && this.url !== this.former) core.requests.cut();
     if (this.url !== undefined && this.url !== this.former) core.emit({ type: 'disconnect', address: this.url });
     this.url = undefined;
     this.phase = 'idle';

@@ -171,6 +171,16 @@ test('a call that crosses the leave of its gateway moves on', async () => {
   ]);
 });
 
+test('a tab that has lost a response does not move its call', async () => {
+  const { h, own, socket, runs, callBoth } = await tabAtWorkers();
+  socket.hold();
+  const calls = callBoth();
+  await h.clock.advance(10);
+  void own.leave({ timeoutMs: 200 });
+  expect(await h.within(calls, 15_000)).toContainEqual(mayHaveRun('ERR_UNREACHABLE'));
+  expect(runs.sort()).toEqual([1, 2]);
+});
+
 test('a gateway that leaves refuses the calls in its backlog', async () => {
   const { h, own, other, callBoth } = await tabAtWorkers();
   own.shell.backlog.add = () => {};

@@ -22,6 +22,23 @@ async function start(...results: (() => Promise<Response>)[]) {
   return { send, renew: () => transport.renew?.(PEER) };
 }
 
+test('a refusal on Node proves that nothing was sent', async () => {
+  const { send } = await start(accept, refuse);
+  await send();
+  expect(isNotRun(await send())).toBe(true);
+});
+
+test('the refusal of a repeated request proves nothing', async () => {
+  const { send, renew } = await start(accept, () => new Promise(() => {}), refuse);
+  await send();
+  const sent = send();
+  await vi.advanceTimersByTimeAsync(10);
+  renew();
+  await vi.advanceTimersByTimeAsync(3000);
+  const error = await sent;
+  expect([isRefused(error), isNotRun(error)]).toEqual([true, false]);
+});
+
 test('a refusal on Deno may follow an arrival', async () => {
   vi.stubGlobal('Deno', {});
   const { send } = await start(accept, refuse, refuse);
