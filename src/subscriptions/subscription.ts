@@ -520,6 +520,8 @@ export class SubscriptionState {
               this.#events.run(type, tracer?.isWrapping ? traced : handler, message, index);
           } catch (error) {
             this.#owner.failed(error, `reading a message of type ${type}`);
+            // A schema that times out has not found the message invalid.
+            if ((error as GossipError)?.code === 'ERR_TIMEOUT') this.gap();
           }
         }
       }

@@ -43,6 +43,19 @@ test('reports a gap when its queue overflows', async () => {
   expect(seen).toEqual([1, 0, 0, 'gap']);
 });
 
+test('reports a gap when a schema times out', async () => {
+  const { clock, seen, room, receive } = subscribe();
+  const validate = (value: unknown) => (value === 2 ? { issues: [{ message: 'bad' }] } : new Promise<never>(() => {}));
+  await clock.advance(0);
+  room.on(defineMessage('chat', { '~standard': { version: 1, vendor: 'test', validate } }), () => {});
+  const failed = 'failed: reading a message of type chat';
+  receive(2);
+  await clock.advance(0);
+  receive(3);
+  await clock.advance(10_000);
+  expect(seen).toEqual([1, 2, failed, 3, failed, 'gap']);
+});
+
 test('keeps users for ten seconds after a reconnect', async () => {
   const { clock, state, room } = subscribe();
   const before = room.users();
