@@ -127,6 +127,32 @@ test('a paused leader finds its lease expired before acting', async () => {
   await harness.until(() => sleeper.told.includes('lost true true'), 1000);
 });
 
+test.each([1, 3])('throwIfAborted() ends a lease after a sleep, with %i voters', async (count) => {
+  const harness = new Harness();
+  let sleptMs = 0;
+  const clock = {
+    epochMs: harness.clock.epochMs,
+    now: () => harness.clock.now(),
+    schedule: (ms: number, run: () => void) => harness.clock.schedule(ms, run),
+    aheadMs: () => sleptMs,
+  };
+  const members = await harness.members(count);
+  const voters = members.map(({ address }) => address);
+  const all: Told[] = [];
+  for (const [i, member] of members.entries())
+    all.push(await take(harness, member, i === 0 ? { voters, clock } : { voters, eligible: () => false }));
+  const [{ election, leases, told }] = all as [Told];
+  await harness.until(() => leases.length > 0, 10_000);
+  const [lease] = leases as [Lease];
+  lease.signal.throwIfAborted();
+  sleptMs = 60_000;
+  expect(() => lease.signal.throwIfAborted()).toThrow('the leadership is over');
+  // The exception has ended the leader's work, so there must be a new lease.
+  await harness.until(() => leases.length === 2, 10_000);
+  expect(told).toContain('lost true true');
+  expect(election.token).toBeGreaterThan(lease.token);
+});
+
 test('a leader that becomes ineligible hands over', async () => {
   const harness = new Harness();
   const strong = (self: Member) => self.tags.includes('strong') && eligible(self);
