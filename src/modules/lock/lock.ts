@@ -24,7 +24,7 @@ export class Lock implements AsyncDisposable {
   readonly #owner: LockOwner;
   readonly #claim: number;
   readonly #lost = new AbortController();
-  readonly #signal = leaseSignal(this.#lost, () => this.#check());
+  readonly #signal = leaseSignal(this.#lost, () => this.#check(), true);
   #released: Promise<void> | undefined;
 
   /** @internal Use `Locks.acquire`. */

@@ -5,6 +5,7 @@ import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
 import type { Clock, Cluster } from '../../../src/index.js';
 import { createLocks, type Lock, type Locks } from '../../../src/modules/lock/index.js';
 import type { QuorumStorage } from '../../../src/modules/quorum/index.js';
+import { once, type ScheduledRun } from '../../../src/modules/schedule/index.js';
 import { Random } from '../../../src/protocol/random.js';
 import { Harness } from '../../support/cluster-harness.js';
 import { TRUSTING } from '../../support/trusting.js';
@@ -481,6 +482,18 @@ describe('when the clocks of a holder disagree', () => {
     await harness.until(() => edit.done, 3 * TTL_MS);
     expect(edit.error).toMatchObject({ code: 'ERR_LOCK_LOST', message: expect.stringContaining('lock b may have') });
     expect(write).not.toHaveBeenCalled();
+  });
+
+  test('a job that throwIfAborted() stops is retried', async () => {
+    const { harness, mine, set } = await disagreeing();
+    const attempts: number[] = [];
+    const job = ({ at, signal }: ScheduledRun) => {
+      if (attempts.push(at.getTime()) === 1) set(TTL_MS);
+      signal.throwIfAborted();
+    };
+    once(mine, 'report', '* * * * *', job, { retry: true });
+    await harness.until(() => attempts.length === 2, 130_000);
+    expect(attempts[1]).toBe(attempts[0]);
   });
 
   test('throwIfAborted() passes a confirmed or released lock', async () => {
