@@ -9,3 +9,11 @@ export const MAY_HAVE_RUN = 1;
 export const NOT_FORWARDED = 2;
 /** The receiver has gone without this copy. If it has handled an earlier one, it has responded before it left. */
 export const MISSED = 3;
+
+/** The text of a leaf's leave message if each handler that it has started has a confirmed response. */
+export const ALL_CONFIRMED = 'confirmed';
+
+/** Whether a response says only that its request has not run, so that its loss hides nothing. */
+export function isRefusal({ status, payload }: { status: string; payload: Uint8Array }): boolean {
+  return status === 'unreachable' && payload.length === 0;
+}

@@ -102,11 +102,11 @@ describe.each(['server', 'tab'])('a call from a %s', (kind) => {
     expect([await h.within(result, 1000), runs]).toEqual(['done', ['other']]);
   });
 
-  test('fails when its worker falls silent, and leaves later', async () => {
+  test.each([10, 1200])('fails when its worker falls silent, and leaves after %d ms', async (silentMs) => {
     const { h, first, runs, call, mute } = await world(kind);
     mute.add(first.address);
     const result = call();
-    await h.clock.advance(1200);
+    await h.clock.advance(silentMs);
     // Only the leave message gets through.
     const { framer } = first.shell;
     const send = framer.send.bind(framer);

@@ -3,6 +3,7 @@ import { expect, test, vi } from 'vitest';
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
 import type { Cluster } from '../../../src/index.js';
 import { createGroup } from '../../../src/modules/group/index.js';
+import type { MemberRequests } from '../../../src/protocol/requests/member-requests.js';
 import { code, Harness, recorder } from '../../support/cluster-harness.js';
 import type { PairSocket } from '../../support/socket-pair.js';
 import { TRUSTING } from '../../support/trusting.js';
@@ -36,7 +37,7 @@ async function world() {
   const worker = await h.leaf(gateways);
   await h.within(worker.join(), 5000);
   const handler = vi.fn(never);
-  worker.handle(once, handler);
+  const unhandle = worker.handle(once, handler);
   await h.clock.advance(500);
   /** Breaks the worker's connection. */
   const moveTo = (next?: Gateway) => {
@@ -44,7 +45,8 @@ async function world() {
     else gateways.clear();
     for (const [socket] of accepts.flatMap(({ mock }) => mock.calls)) (socket as unknown as PairSocket).terminate();
   };
-  return { h, api, a, second, worker, handler, link, moveTo, b };
+  const socket = accepts[0]?.mock.calls[0]?.[0] as unknown as PairSocket;
+  return { h, api, a, second, worker, handler, link, moveTo, b, socket, unhandle };
 }
 
 test.each(['api', 'a'] as const)('a call of %s from a moved inbox may have run', async (caller) => {
@@ -72,4 +74,41 @@ test('a call to a disconnected worker has not run', async () => {
   await h.clock.advance(10);
   const result = group.requestAny(once, 1).catch((error) => error);
   expect(await h.within(result, 200)).toEqual(code('ERR_UNREACHABLE', /by a gateway$/));
+});
+
+test.each(['api', 'a'] as const)('a call of %s that crosses a leave has not run', async (caller) => {
+  const all = await world();
+  const { h, worker, handler, socket } = all;
+  socket.hold();
+  const result = createGroup(all[caller], { tag: 'worker' })
+    .requestAny(once, 1)
+    .catch((error) => error);
+  await h.clock.advance(10);
+  void worker.leave();
+  expect(await h.within(result, 5000)).toEqual(code('ERR_UNREACHABLE', /by a gateway$/));
+  expect(handler).not.toHaveBeenCalled();
+});
+
+test('a call whose response misses the leave may have run', async () => {
+  const { h, api, worker } = await world();
+  const result = createGroup(api, { tag: 'worker' })
+    .requestAny(once, 1)
+    .catch((error) => error);
+  await h.clock.advance(10);
+  const { framer } = worker.shell;
+  const send = framer.send.bind(framer);
+  framer.send = (to, packet, ...rest) => (packet.type === 'reply' ? undefined : send(to, packet, ...rest));
+  void worker.leave({ timeoutMs: 0 });
+  expect(await h.within(result, 5000)).toEqual(code('ERR_UNREACHABLE', /may have run/));
+});
+
+test('a gateway returns no call that has a response', async () => {
+  const { h, api, a, worker, unhandle } = await world();
+  unhandle();
+  worker.handle(once, () => 'done');
+  const relay = vi.spyOn(a.shell.core.requests as MemberRequests, 'relay');
+  await h.within(createGroup(api, { tag: 'worker' }).requestAny(once, 1), 100);
+  await h.within(worker.leave(), 1000);
+  await h.clock.advance(100);
+  expect(relay.mock.calls.map(([, packet]) => packet)).toMatchObject([{ status: 'ok' }]);
 });
