@@ -291,7 +291,11 @@ describe('further rules for imports', () => {
   test('base/ imports no library, and the dashboard only the admin module', () => {
     expect(refused(/^src\/(base|subscriptions)\//, ({ own }) => own)).toEqual([]);
     const allowed = ({ target }: Import) => !IN_MODULE.test(target) || target.startsWith(ADMIN);
-    expect(refused(/^src\/(dashboard|testing)\//, allowed)).toEqual([]);
+    expect(refused(/^src\/dashboard\//, allowed)).toEqual([]);
+    // A test cluster's gateways have channels, as those of `startServer` do.
+    expect(refused(/^src\/testing\//, (one) => allowed(one) || one.target === 'src/modules/channel/index.ts')).toEqual(
+      [],
+    );
   });
 
   test('only the build reads the page of the dashboard', () => {

@@ -26,4 +26,5 @@ export {
   type TestLeafOptions,
   type TestMemberOptions,
 } from './test-cluster.js';
+export type { TestGatewayOptions } from './test-gateway.js';
 export type { Traffic } from './traffic.js';

@@ -11,7 +11,7 @@ import type { ProposeOptions } from '../quorum/index.js';
 import { type Command, LOCK_LIMITS, type LockResponse, type Query } from './commands.js';
 import { Firings } from './firings.js';
 import type { LocksHost } from './locks.js';
-import { decodeRecord, encodeRecord, type LockRecord, type Records } from './record.js';
+import { decodeRecord, encodeRecord, type LockRecord, type LockRecords } from './record.js';
 import { isRolledBack } from './rollback.js';
 import { SessionExpiry } from './session-expiry.js';
 import { LockTable } from './table.js';
@@ -85,7 +85,7 @@ export class RecordKeeper implements LockKeeper {
 
   constructor(
     private readonly host: LocksHost,
-    private readonly records: Records,
+    private readonly records: LockRecords,
     private readonly options: KeeperOptions,
   ) {
     this.#longestMs = options.sessionTtlMs;
@@ -208,7 +208,7 @@ export class RecordKeeper implements LockKeeper {
     const readMs = clock.now();
     const retry = () => this.options.random() * 2 * (clock.now() - readMs);
     // A missing record may have had holders. It is never rebuilt from memory, which may be out of date.
-    if (version === undefined) return this.#replace(undefined, 0).then(retry);
+    if (version === undefined) return this.#replace(undefined, this.records.losesNothing ? 1 : 0).then(retry);
     if (value !== undefined && !this.#load(version, value, nowMs, isOutdated))
       return this.#discard(version, isOutdated).then(retry);
     const calls = waiting.filter((call) => this.#calls.has(call) && !this.#wouldOvertake(call));

@@ -38,6 +38,12 @@ export interface Records {
   write(name: string, expected: string | undefined, value: string): Promise<string | undefined>;
 }
 
+/** What locks need of {@link Records}. */
+export interface LockRecords extends Omit<Records, 'stats'> {
+  /** A missing record has never had holders, as in a test cluster. */
+  readonly losesNothing?: boolean;
+}
+
 export interface LockRecord {
   /** All tokens are above it. It is 0 while the record is closed, and grants no lock. */
   readonly term: number;
