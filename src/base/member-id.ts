@@ -6,6 +6,9 @@ const PATTERN = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 /** The all-zero id, which the Go library uses as the target of a join. */
 export const NOBODY: MemberId = '00000000-0000-0000-0000-000000000000';
 
+/** The target of a leaf's request to whichever gateway it has when the request is sent. It is no valid id. */
+export const OWN_GATEWAY: MemberId = 'gateway';
+
 /** Tells whether a string is a member id in canonical form. */
 export function isMemberId(value: string): boolean {
   return PATTERN.test(value);
