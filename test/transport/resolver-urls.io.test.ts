@@ -1,8 +1,12 @@
 /** Members that advertise URLs with names, on real sockets, while the system's DNS fails. */
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createCluster, defineRequest } from '../../src/index.js';
+import { DirectFetch } from '../../src/transport/http/direct-fetch.node.js';
 import { httpTransport } from '../../src/transport/http/http.node.js';
 import { httpListener } from '../../src/transport/http/listener.node.js';
+import { createLookup } from '../../src/transport/resolver.js';
 import { systemResolver } from '../../src/transport/resolver.node.js';
 import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
 import { webSocketTransport } from '../../src/transport/websocket/websocket.node.js';
@@ -74,4 +78,28 @@ test('servers that are away are not reported as "not found"', async () => {
   await expect(resolver.lookupIp('peer.test')).rejects.toMatchObject({
     code: expect.stringMatching(/REFUSED|TIMEOUT/),
   });
+});
+
+test('a proxy that responds early and resets throws nothing', async () => {
+  const proxy = createServer((socket) => {
+    socket.on('error', () => {});
+    socket.once('data', () => {
+      socket.write('HTTP/1.1 413 Content Too Large\r\ncontent-length: 2\r\n\r\nno');
+      socket.destroy();
+    });
+  }).listen(0, '127.0.0.1');
+  onTestFinished(() => void proxy.close());
+  await once(proxy, 'listening');
+  const direct = new DirectFetch(undefined, createLookup({ resolver: systemResolver() }));
+  onTestFinished(() => direct.close());
+  const uncaught = vi.fn();
+  process.on('uncaughtException', uncaught);
+  onTestFinished(() => void process.off('uncaughtException', uncaught));
+  const url = `http://proxy.test:${(proxy.address() as AddressInfo).port}/`;
+  for (let n = 0; n < 5; n++) {
+    const sent = direct.fetch(url, { method: 'POST', body: new Uint8Array(8_000_000) });
+    await sent.then((response) => response.text()).catch(() => {});
+  }
+  await new Promise((resolve) => setTimeout(resolve, 50));
+  expect(uncaught).not.toHaveBeenCalled();
 });

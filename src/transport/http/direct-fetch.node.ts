@@ -16,6 +16,7 @@ interface Runtime {
 /** An idle connection is closed after this time, before its server does so. Source: the default of Node's `fetch`. */
 const IDLE_MS = 4000;
 const STATUSES_WITHOUT_BODY = [204, 205, 304];
+const ignore = () => {};
 
 /** A `fetch` for bodies that are bytes. It follows no redirect. */
 export class DirectFetch {
@@ -78,6 +79,8 @@ export class DirectFetch {
     const options = { method, headers: headers as Record<string, string>, agent: this.#agent, localAddress, lookup };
     const incoming = await new Promise<IncomingMessage>((resolve, reject) => {
       const outgoing = request(url, options, resolve).on('error', reject);
+      // Node.js 20 has no listener when a write fails after an early response, such as a proxy's 413.
+      outgoing.once('socket', (socket) => socket.off('error', ignore).on('error', ignore));
       const abort = () => {
         reject(signal?.reason);
         outgoing.destroy();
@@ -93,7 +96,7 @@ export class DirectFetch {
 function toResponse(incoming: IncomingMessage): Response {
   const { statusCode: status = 0 } = incoming;
   const headers = Object.entries(incoming.headers).map(([name, value]): [string, string] => [name, String(value)]);
-  incoming.on('error', () => {});
+  incoming.on('error', ignore);
   if (STATUSES_WITHOUT_BODY.includes(status)) {
     incoming.resume();
     return new Response(null, { status, headers });
