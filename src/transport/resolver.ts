@@ -179,8 +179,8 @@ export function createLookup({ resolver, preferIPv6 = false, warn }: LookupOptio
 
   // A name that never resolves may be reached in another way, such as through a proxy. Any other failure is passed on,
   // because voters would take the one member that responds at the name for all that it lists.
-  const unlessKnown = (name: string) => (error: unknown) => {
-    if (ipQueries.knows(name)) throw error;
+  const unlessKnown = (hosts: readonly { host: string }[]) => (error: unknown) => {
+    if (hosts.some(({ host }) => ipQueries.knows(host))) throw error;
     return [];
   };
 
@@ -191,8 +191,8 @@ export function createLookup({ resolver, preferIPv6 = false, warn }: LookupOptio
     const byName = url.srv ? [...new Set(records.map(({ port }) => at(port)))] : [text];
     if (!tls) return byName;
     const found = await (url.srv
-      ? srvEndpoints(url.host, records, current).catch(() => [])
-      : behindHost(url).catch(unlessKnown(url.host)));
+      ? srvEndpoints(url.host, records, current).catch(unlessKnown(records))
+      : behindHost(url).catch(unlessKnown([url])));
     if (!found.every(({ host }) => isIp(host)))
       throw new GossipError('ERR_RESOLVE', `DNS failed for a target of ${text}`);
     const ips = [...new Set(found.map(({ host }) => host))];
@@ -211,7 +211,7 @@ export function createLookup({ resolver, preferIPv6 = false, warn }: LookupOptio
     const at = ({ host, port }: Endpoint) => formatAddress({ ...url, srv: false, host, port: port || undefined });
     if (url.srv) return (await behindSrv(url.host)).map(at);
     if (isIp(url.host)) return [text];
-    const found = await behindHost(url).catch(unlessKnown(url.host));
+    const found = await behindHost(url).catch(unlessKnown([url]));
     return [...found.map(at), text];
   };
 

@@ -142,6 +142,19 @@ test.each(['ws://h:5/', 'wss://h:5/'])('%s stands for itself only if it never re
   expect(await after(0, list(url))).toBe('ERR_RESOLVE');
 });
 
+test('an SRV URL with TLS stands for itself only if no target ever resolved', async () => {
+  const { dns, after, list } = setUp();
+  const loseTargets = (name: string) => (name === 's' ? undefined : 'ENOTFOUND');
+  dns.records = ['h', 'other'].map(record);
+  dns.ips.other = ['10.0.0.2'];
+  dns.fails = loseTargets;
+  expect(await list('srv+wss://s')).toEqual(['wss://s:5/']);
+  dns.fails = () => undefined;
+  expect(await list('srv+wss://s')).toHaveLength(2);
+  dns.fails = loseTargets;
+  expect(await after(0, list('srv+wss://s'))).toBe('ERR_RESOLVE');
+});
+
 test('names are prepared once, in turns, and while wanted', async () => {
   const { dns, lookup, after, dial } = setUp();
   dns.delayMs = 1000;
