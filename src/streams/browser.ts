@@ -2,6 +2,7 @@
 import { pageClock } from '../base/clock.js';
 import { GossipError } from '../base/errors.js';
 import { Turns } from '../base/turns.js';
+import { isSameUser } from '../subscriptions/login.js';
 import type { Subscriptions } from '../subscriptions/subscriptions.js';
 import { STREAM_CALL, STREAM_READ } from '../wire/client-packets.js';
 import { READ } from '../wire/stream-reads.js';
@@ -32,7 +33,7 @@ export function throughGateway(use: UseConnection): SendCall {
         calls.add({ kind: 'request', call: calls.nextNumber, type, payload }, settle, { timeoutMs });
       });
     const run = subscriptions.decode(await request(STREAM_CALL, subscriptions.encode(call), CALL_MS));
-    const opener = subscriptions.admitted?.user;
+    const opener = subscriptions.admitted;
     const { clock } = subscriptions.host;
     const connection: StreamConnection = {
       clock,
@@ -45,7 +46,7 @@ export function throughGateway(use: UseConnection): SendCall {
       decode: (bytes) => subscriptions.decode(bytes),
       read: (read, timeoutMs) => request(STREAM_READ, READ.encode(read), timeoutMs),
       checkUser() {
-        if (subscriptions.admitted?.user === opener) return subscriptions.nextUserCall < Infinity;
+        if (isSameUser(subscriptions.admitted, opener)) return subscriptions.nextUserCall < Infinity;
         throw new GossipError('ERR_REFUSED', 'the user has changed since the stream was opened');
       },
     };

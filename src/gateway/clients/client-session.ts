@@ -1,13 +1,13 @@
 /** The session of a client: its hello and heartbeats. No other member learns of a client. */
 
 import { errorMessage } from '../../base/errors.js';
-import { OLDEST_CLIENT_REVISION, tooOld } from '../../base/features.js';
+import { OLDEST_CLIENT_REVISION, SCOPES_CLIENT_REVISION, tooOld } from '../../base/features.js';
 import { codecMismatch, NO_METADATA } from '../../base/metadata.js';
 import type { Reason } from '../../base/reasons.js';
 import { idOfProof } from '../../cluster/uuid.js';
 import { isClientFrame } from '../../wire/client-packets.js';
 import type { ByeWhy } from '../../wire/packet.js';
-import { CONNECTIONS_PER_USER_MAX } from '../admission.js';
+import { CONNECTIONS_PER_USER_MAX, NO_SCOPES_TEXT } from '../admission.js';
 import type { GatewayConnection, GatewaySession } from '../connection.js';
 import type { Clients } from './clients.js';
 import { ChannelSession, type Hello, readHello } from './session.js';
@@ -96,6 +96,7 @@ export class ClientSession implements GatewaySession {
       tags: [],
       connectionsMax: CONNECTIONS_PER_USER_MAX,
       start: ({ id, user, tags, policy, account, admission }) => {
+        if (admission.scope !== undefined && (hello.revision ?? 0) < SCOPES_CLIENT_REVISION) return NO_SCOPES_TEXT;
         const identity = { from: { id, user, tags, session: admission.session }, name: user ?? id };
         this.#channels = new ChannelSession(clients, connection, account, identity, hello, this, policy);
         return undefined;
