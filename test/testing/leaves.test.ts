@@ -40,12 +40,12 @@ test('a leaf takes member options, a ticket and headers', async () => {
   expect(members).toEqual([server]);
 });
 
-test('a leaf inherits clusterName and codec, unless it has its own', async () => {
+test('a leaf inherits the codec, unless it has its own', async () => {
   const { server, open, add } = await start(1, { clusterName: 'shop', codec: json(), tags: ['api'] });
   await add({ codec: json() });
   const leaf = await open();
   expect(await leaf.request(server.id, double, 21)).toBe(42);
-  expect(leaf.shell.options).toMatchObject({ clusterName: 'shop', codec: server.shell.options.codec, tags: [] });
+  expect(leaf.shell.options).toMatchObject({ clusterName: '', codec: server.shell.options.codec, tags: [] });
   const codec = json();
   const stranger = await open({ clusterName: 'bank', codec });
   expect(stranger.shell.options.codec).toBe(codec);

@@ -44,7 +44,7 @@ async function visit(kind: string, host: string, cookie: string, tab?: { origin:
   onTestFinished(() => leaf.close());
   await leaf.join();
   const lobby = await createChannels(leaf).subscribe('lobby');
-  return { lobby, setTopic: (text: string) => leaf.request(leaf.self.via ?? '', setTopic, text) };
+  return { lobby, setTopic: (text: string) => leaf.request(setTopic, text) };
 }
 
 test.each(['jwt-login.mjs', 'express-login.mjs'])('%s verifies users, names and roles', async (file) => {
