@@ -3,6 +3,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
 import { type Cluster, type ClusterOptions, defineRequest, defineStream } from '../../../src/index.js';
 import { createGroup } from '../../../src/modules/group/index.js';
+import type { Delivery } from '../../../src/protocol/delivery/delivery.js';
 import { code, Harness, recorder } from '../../support/cluster-harness.js';
 import type { PairSocket } from '../../support/socket-pair.js';
 import { TRUSTING } from '../../support/trusting.js';
@@ -107,6 +108,9 @@ describe.each(['server', 'tab'])('a call from a %s', (kind) => {
     mute.add(first.address);
     const result = call();
     await h.clock.advance(silentMs);
+    // A worker of 0.9.0 does not mark its leave, so only a long silence tells.
+    const { delivery } = first.shell.core as unknown as { delivery: Delivery };
+    if (silentMs > 1000) vi.spyOn(delivery, 'hasLostResponse', 'get').mockReturnValue(false);
     // Only the leave message gets through.
     const { framer } = first.shell;
     const send = framer.send.bind(framer);
