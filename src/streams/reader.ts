@@ -3,7 +3,8 @@
  * there are chunks. So the reader sets the pace, and can go on through any gateway.
  */
 import { sleep } from '../base/deadline.js';
-import { GossipError } from '../base/errors.js';
+import { whenAborted } from '../base/drive.js';
+import { abortError, GossipError } from '../base/errors.js';
 import { type StreamType, validate } from '../messages/message.js';
 import { keyOf } from '../messages/message-types.js';
 import { toError } from '../subscriptions/calls.js';
@@ -124,6 +125,7 @@ export function readStream<T>(
   definition: StreamType<unknown, T, unknown, unknown>,
   run: string,
   after: number | undefined,
+  signal?: AbortSignal,
 ): ChunkStream<T> {
   const pages = new Pages(connection, { run, type: keyOf(definition) }, after !== undefined, after ?? 0);
   let page: Page | undefined;
@@ -144,19 +146,33 @@ export function readStream<T>(
     offset += page.lengths[index++] as number;
     return { chunk: await validate(definition.chunkSchema, connection.decode(page.bytes.subarray(start, offset))) };
   };
+  let stopListening: (() => void) | undefined;
+  const close = () => {
+    stopListening?.();
+    pages.close();
+  };
+  const start = (controller: ReadableStreamDefaultController<T>) => {
+    stopListening =
+      signal &&
+      whenAborted(signal, () => {
+        controller.error(abortError(signal));
+        close();
+      });
+  };
   const pull = async (controller: ReadableStreamDefaultController<T>) => {
     try {
       // A change of user takes the place of a chunk, of the end, and of the error that it has caused.
       const result = await (connection.checkUser ? next().finally(() => pages.checkUser()) : next());
-      if (result) controller.enqueue(result.chunk);
-      else controller.close();
+      if (result) return controller.enqueue(result.chunk);
+      controller.close();
+      close();
     } catch (error) {
-      pages.close();
+      close();
       throw error;
     }
   };
   // An error would discard queued chunks, so none is queued.
-  const stream = new ReadableStream<T>({ pull, cancel: () => pages.close() }, { highWaterMark: 0 }) as ChunkStream<T>;
+  const stream = new ReadableStream<T>({ start, pull, cancel: close }, { highWaterMark: 0 }) as ChunkStream<T>;
   // Safari lacks it.
   stream[Symbol.asyncIterator] ??= () => iterate(stream);
   return stream;
