@@ -28,6 +28,13 @@ test('a refusal on Node proves that nothing was sent', async () => {
   expect(isNotRun(await send())).toBe(true);
 });
 
+test.each(['connect', 'read'])('EHOSTUNREACH in %s proves it only for a dial', async (syscall) => {
+  const cause = Object.assign(new Error('no route'), { code: 'EHOSTUNREACH', syscall });
+  const { send } = await start(accept, () => Promise.reject(new TypeError('fetch failed', { cause })));
+  await send();
+  expect(isNotRun(await send())).toBe(syscall === 'connect');
+});
+
 test('the refusal of a repeated request proves nothing', async () => {
   const { send, renew } = await start(accept, () => new Promise(() => {}), refuse);
   await send();
