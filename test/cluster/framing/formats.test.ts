@@ -181,13 +181,16 @@ describe('strings', () => {
 
   test('tags, names and versions keep a leading U+FEFF', async () => {
     const metadata = { [marked.repeat(20)]: marked.repeat(20) };
-    const options = { tags: [marked], clusterName: marked, applicationVersion: marked, metadata };
+    const options = { clusterName: marked, applicationVersion: marked, metadata };
     const [h, first, second] = await pair(options);
-    const leaf = await h.leafAt(first, {}, { clusterName: marked });
+    // Only a leaf may have such a tag.
+    const leaf = await h.leafAt(first, {}, { clusterName: marked, tags: [marked] });
     for (const viewer of [first, leaf]) {
-      expect(viewer.member(second.id)).toMatchObject({ tags: [marked], applicationVersion: marked, metadata });
+      expect(viewer.member(second.id)).toMatchObject({ applicationVersion: marked, metadata });
     }
-    const received = collect(first);
+    await h.until(() => second.member(leaf.id) !== undefined, 1000);
+    expect(second.member(leaf.id)?.tags).toEqual([marked]);
+    const received = collect(leaf);
     await second.broadcast(note, 1, { tag: marked });
     await h.until(() => received.length === 1, 1000);
   });
