@@ -1,17 +1,40 @@
 /** `leaf.request(type, data)`, which calls the leaf's own server. */
 import { expect, onTestFinished, test } from 'vitest';
+import type { Clock } from '../../src/base/clock.js';
 import { createGateway, type Gateway, type GatewayOptions } from '../../src/gateway/gateway.js';
 import { type Cluster, defineRequest, type GossipError } from '../../src/index.js';
 import { createRing } from '../../src/modules/ring/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
+import type { WebSocketLike } from '../../src/transport/websocket/connection.js';
 import { recorder } from '../support/cluster-harness.js';
+import { PairSocket } from '../support/socket-pair.js';
 
 const save = defineRequest<number, string>('save');
 const where = defineRequest<void, string>('where');
 const secret = defineRequest<void, string>('secret');
 
+/** Delays both directions of a socket. */
+function delayed(socket: WebSocketLike, clock: Clock, ms: number): WebSocketLike {
+  const later =
+    <Given extends unknown[]>(run: (...given: Given) => void) =>
+    (...given: Given) =>
+      void clock.schedule(ms, () => run(...given));
+  const near = Object.assign(new PairSocket(), { readyState: 1 });
+  near.send = (data) => later(socket.send.bind(socket))(data.slice());
+  near.close = later(socket.close.bind(socket));
+  socket.addEventListener(
+    'message',
+    later(({ data }) => near.tell('message', { data })),
+  );
+  socket.addEventListener(
+    'close',
+    later(({ code }) => near.ended(code, '')),
+  );
+  return near;
+}
+
 /** One tab behind a load balancer, which prefers the oldest open server. */
-async function world({ hasRing = false, handlerMs = 0, options = {} as GatewayOptions } = {}) {
+async function world({ hasRing = false, handlerMs = 0, delayMs = 0, options = {} as GatewayOptions } = {}) {
   const logger = recorder();
   const net = await createTestCluster(1, { logger, tags: ['api'] });
   onTestFinished(() => net.close());
@@ -33,13 +56,18 @@ async function world({ hasRing = false, handlerMs = 0, options = {} as GatewayOp
     });
   };
   await serve(net.members[0] as Cluster);
-  const accept: Gateway['accept'] = (socket, info) =>
-    open[0] ? open[0].gateway.accept(socket, info) : socket.close(1006);
-  const tab = await net.addLeaf({ accept }, { logger: {} });
+  const link: { socket?: WebSocketLike } = {};
+  const accept: Gateway['accept'] = (socket, info) => {
+    link.socket = socket;
+    return open[0]
+      ? open[0].gateway.accept(delayMs ? delayed(socket, tab.shell.options.clock, delayMs) : socket, info)
+      : socket.close(1006);
+  };
+  const tab: Cluster = await net.addLeaf({ accept }, { logger: {} });
   const settle = async <T>(call: Promise<T>, ms = 1000) =>
     (await Promise.all([call.catch((error: GossipError) => error), net.advance(ms)]))[0];
   const first = net.members[0] as Cluster;
-  return { net, tab, first, runs, open, logger, settle, add: async () => serve(await net.add()) };
+  return { net, link, tab, first, runs, open, logger, settle, add: async () => serve(await net.add()) };
 }
 
 test('a call before the first connection reaches the gateway', async () => {
@@ -48,10 +76,10 @@ test('a call before the first connection reaches the gateway', async () => {
 });
 
 test.for([
-  { hasRing: false, handlerMs: 0 },
-  { hasRing: false, handlerMs: 300 },
-  { hasRing: true, handlerMs: 0 },
-  { hasRing: true, handlerMs: 300 },
+  { hasRing: false, handlerMs: 0, delayMs: 0 },
+  { hasRing: false, handlerMs: 300, delayMs: 75 },
+  { hasRing: true, handlerMs: 0, delayMs: 0 },
+  { hasRing: true, handlerMs: 3000, delayMs: 75 },
 ])('a rolling update runs each call once: %o', async (kind) => {
   const { net, tab, runs, open, add } = await world(kind);
   const calls: Promise<unknown>[] = [];
@@ -63,7 +91,7 @@ test.for([
   };
   for (let step = 0; step < 2; step++) {
     await add();
-    await work(500);
+    await work(600);
     const left = open.shift()?.member.leave();
     await work(2000);
     await Promise.all([left, net.advance(10_000)]);
@@ -137,4 +165,33 @@ test('a server and an undefined member stay errors', async () => {
   expect(await settle(first.request(where))).toMatchObject({ code: 'ERR_OPTION' });
   for (const member of [undefined as never, 'gateway'])
     expect(await settle(tab.request(member, where))).toMatchObject({ code: 'ERR_UNKNOWN_MEMBER' });
+});
+
+test('a call that ran before a crash is not repeated', async () => {
+  const { tab, first, settle, add, open, runs, net, link } = await world();
+  await settle(tab.join());
+  (link.socket as WebSocketLike).send = () => {};
+  const call = tab.request(save, 1, { timeoutMs: 30_000 });
+  await net.advance(100);
+  open.shift();
+  await net.crash(first);
+  await add();
+  expect(await settle(call, 15_000)).toMatchObject({ code: 'ERR_UNREACHABLE' });
+  expect(runs).toEqual([1]);
+});
+
+test.for(['reconnect', 'abort'])('a refused call is not sent on after %s()', async (kind) => {
+  const { tab, first, settle, add, open, runs, net } = await world({ hasRing: true });
+  await add();
+  await settle(tab.join());
+  void first.leave();
+  await net.advance(100);
+  const stop = new AbortController();
+  const call = tab.request(save, 1, { signal: stop.signal });
+  await net.advance(100);
+  open.shift();
+  if (kind === 'abort') stop.abort();
+  else void tab.reconnect();
+  expect(await settle(call, 5000)).toMatchObject({ code: kind === 'abort' ? 'ERR_ABORTED' : 'ERR_UNREACHABLE' });
+  expect([runs, tab.self.via]).toEqual([[], open[0]?.member.id]);
 });
