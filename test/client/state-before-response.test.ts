@@ -20,9 +20,9 @@ async function board(kind = 'client', options: GatewayInput = {}) {
   /** @returns the title that is shown when the request resolves, and how long that took. */
   async function rename(title: unknown, options = {}) {
     const startMs = w.h.clock.now();
-    await ('leaf' in browser
-      ? browser.leaf.request(cluster.id, ask, title, options)
-      : browser.request(ask, title, options));
+    if (!('leaf' in browser)) await browser.request(ask, title, options);
+    else if (kind === 'leaf') await browser.leaf.request(cluster.id, ask, title, options);
+    else await browser.leaf.request(ask, title, options);
     return [shown, w.h.clock.now() - startMs];
   }
   return { w, browser, cluster, cards, room, route: browser.route, rename, stop };
@@ -52,7 +52,7 @@ test.each(['client', 'leaf'])('a stalled state fails no request of a %s', async 
   expect(await w.wait(rename('b', { signal: stop.signal }))).toEqual([undefined, 300]);
 });
 
-test.each(['client', 'leaf'])('a %s waits until a slow state has loaded', async (kind) => {
+test.each(['client', 'leaf', 'leaf that names no member'])('a %s waits until a slow state has loaded', async (kind) => {
   let load = (_: SharedStateSource) => {};
   const { w, cards, rename } = await board(kind, { sharedState: () => new Promise((resolve) => (load = resolve)) });
   w.h.clock.schedule(300, () => load(cards));

@@ -399,11 +399,11 @@ test('metadata, locks and open stores wait for their user', async () => {
   expect([cluster.member(leaf.id)?.metadata, lock.signal.aborted]).toEqual([{ name: 'Ada' }, false]);
 });
 
-test('calls reject when the cluster name is missing', async () => {
+test('calls reject when the cluster name is wrong', async () => {
   const w = await clientWorld(1, {}, { clusterName: 'shop' });
-  const { leaf, subscribe } = await openLeaf(w, async () => 'ada');
+  const { leaf, subscribe } = await openLeaf(w, async () => 'ada', { clusterName: 'other' });
   for (const call of [() => leaf.broadcast(chat, 1), () => leaf.broadcast(chat, 2), () => subscribe('room')])
-    await expect(w.wait<unknown>(call(), 100)).rejects.toEqual(code('ERR_REFUSED', /clusterName/));
+    await expect(w.wait<unknown>(call(), 100)).rejects.toEqual(code('ERR_REFUSED', /members of cluster "other"/));
 });
 
 test('sendToUser and tagged broadcasts reach only their own handlers', async () => {

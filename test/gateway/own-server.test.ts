@@ -28,7 +28,7 @@ function delayed(socket: WebSocketLike, clock: Clock, ms: number): WebSocketLike
   );
   socket.addEventListener(
     'close',
-    later(({ code }) => near.ended(code, '')),
+    later(({ code = 1006 }) => near.ended(code, '')),
   );
   return near;
 }
