@@ -6,6 +6,7 @@ import { readArgs } from '../../src/cli/args.js';
 import { connect as connectCli } from '../../src/cli/connect.js';
 import { connect } from '../../src/client/index.js';
 import { startCluster, startServer } from '../../src/server/server.node.js';
+import { parseAddress } from '../../src/transport/address.js';
 
 test.each([
   ['a:1;b:2; c;', ['a:1', 'b:2', 'c']],
@@ -55,6 +56,10 @@ test.each([
     lines.push(error);
   }
   expect(inspect(lines, { depth: 10, maxArrayLength: null })).not.toContain('secret');
+});
+
+test('a password is not quoted as an invalid port', () => {
+  expect(() => parseAddress('ada:secret@host')).toThrow(/"\*\*\*@host": it must not contain a user name or password$/);
 });
 
 test('reading addresses needs no lookbehind, which old Safari lacks', () => {

@@ -103,3 +103,16 @@ test('a proxy that responds early and resets throws nothing', async () => {
   await new Promise((resolve) => setTimeout(resolve, 50));
   expect(uncaught).not.toHaveBeenCalled();
 });
+
+test('after a refused request, a slow answer is awaited', async () => {
+  const server = createServer((socket) => socket.once('data', () => socket.end('HTTP/1.1 204 No Content\r\n\r\n')));
+  onTestFinished(() => void server.close());
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const lookupIp = vi.fn(() => new Promise<string[]>((resolve) => setTimeout(resolve, 300, ['127.0.0.1'])));
+  lookupIp.mockResolvedValueOnce(['::1']);
+  const direct = new DirectFetch(undefined, createLookup({ resolver: { lookupIp, lookupSrv: async () => [] } }));
+  onTestFinished(() => direct.close());
+  const url = `http://moved.test:${(server.address() as AddressInfo).port}/`;
+  await expect(direct.fetch(url, {})).rejects.toThrow();
+  expect((await direct.fetch(url, {})).status).toBe(204);
+});
