@@ -5,6 +5,7 @@ import { GossipError } from '../../base/errors.js';
 import { checkKind } from '../../base/read-options.js';
 import { BRIEF_MS, checkCluster } from '../../cluster/module-host.js';
 import type { Cluster } from '../../index.js';
+import { checkNoScope } from '../scoped-leaf.js';
 import type { ProposeOptions, Quorum } from './api.js';
 import type { QuorumHost } from './host.js';
 import { LeaderClient } from './leader-client.js';
@@ -74,6 +75,7 @@ export async function startQuorum<C, R, Q = never, A = never>(
   // A voter that ignored damaged state would forget its promises.
   if (value !== undefined && !saved)
     throw new GossipError('ERR_STORAGE', 'storage.load returned a value that is not a saved voter state');
+  checkNoScope(cluster);
   const quorum = new QuorumApi(cluster, options, use);
   try {
     quorum.start(saved);

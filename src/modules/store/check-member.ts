@@ -5,14 +5,16 @@ import { MEMBER_FRAME_HEAD_BYTES, STORE_PAYLOAD_BYTES } from '../../base/payload
 import { isLeaf, settingsOf } from '../../cluster/module-host.js';
 import type { Cluster } from '../../index.js';
 import { hasBackend, logsOf } from '../backend-logs.js';
+import { checkNoScope } from '../scoped-leaf.js';
 import type { ResolvedStoreOptions } from './options.js';
 
 /** What a message with one entry needs beside the value, keys and fields. Source: guess, above its names and times. */
 const ENTRY_HEAD_BYTES = 4096;
 
-/** @throws GossipError `ERR_OPTION` */
+/** @throws GossipError `ERR_OPTION`, or `ERR_REFUSED` at a leaf with a scope */
 export function checkMember(cluster: Cluster, options: ResolvedStoreOptions): void {
   const { name, tag, serverOnly, durable, persistence } = options;
+  checkNoScope(cluster);
   if (tag && !cluster.self.tags.includes(tag))
     throw new GossipError('ERR_OPTION', `this member lacks the store's tag "${tag}"; ${howToGetTag(cluster, tag)}`);
   if (serverOnly && isLeaf(cluster))

@@ -2,6 +2,7 @@
 
 import { GossipError } from '../../base/errors.js';
 import { isLeaf } from '../../cluster/module-host.js';
+import { scopeRefusal } from '../scoped-leaf.js';
 import { DOWNLOAD_MS, Download, SEEKING_MS } from './download.js';
 import type { Peers } from './peers.js';
 import type { ShellContext } from './shell-context.js';
@@ -41,6 +42,8 @@ export class Readiness {
   }
 
   whenReady(): Promise<void> {
+    const outside = scopeRefusal(this.store.cluster);
+    if (outside) return Promise.reject(outside);
     if (this.#isReady) return Promise.resolve();
     this.#waiting ??= new Promise((resolve, reject) => {
       this.#settle = (refusal) => {
@@ -50,6 +53,11 @@ export class Readiness {
       };
     });
     return this.#waiting;
+  }
+
+  /** Rejects the callers that wait. */
+  refuse(error: GossipError): void {
+    this.#settle(error);
   }
 
   /** Closing calls it too, so that no caller waits forever. */

@@ -6,6 +6,7 @@
 import { isNativeOnly } from '../../messages/message-types.js';
 import type { BroadcastMessage } from '../../wire/packet.js';
 import type { MemberRow } from '../membership/row.js';
+import { isForOwnScope } from '../user-tag.js';
 import { type GoContext, type Rules, v1Packet } from './packets.js';
 
 /**
@@ -28,7 +29,7 @@ export class Relay {
   broadcast(message: BroadcastMessage, from: string | undefined): boolean {
     const { context } = this;
     const { peers, presence, sender } = this.rules;
-    const { messageId, messageType, payload, reliable, tag } = message;
+    const { messageId, messageType, payload, reliable } = message;
     if (messageId <= context.self.incarnation && this.#ageMs(messageId) > AGE_MAX_MS) {
       context.count('v1BroadcastsTooOld');
       return false;
@@ -39,6 +40,8 @@ export class Relay {
     // Peers drop packets from unknown senders, and only a leaf's gateway knows which peers know the leaf.
     const isOurs = ({ id }: MemberRow) => (origin?.via ? origin.via === context.self.id : peers.forwardsTo(id));
     const lacksIt = ({ id, address }: MemberRow) => id !== message.origin && address !== from;
+    // A Go peer is a server, and would drop a broadcast with a tag that it lacks.
+    const tag = origin && isForOwnScope(message.tag, origin) ? '' : message.tag;
     const isFor = ({ tags }: MemberRow) => tag === '' || tags.includes(tag);
     const to = peers.active().filter((row) => lacksIt(row) && isFor(row) && isOurs(row));
     context.count('v1BroadcastsSent', to.length);
