@@ -2,7 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { clientStreams } from '../../src/client/index.js';
 import type { Admission, Exposed } from '../../src/gateway/gateway.js';
-import { type Cluster, defineMessage, defineRequest, defineStream } from '../../src/index.js';
+import { type Cluster, defineMessage, defineRequest, defineStream, type Member } from '../../src/index.js';
 import { createElection } from '../../src/modules/election/index.js';
 import { createLocks } from '../../src/modules/lock/index.js';
 import { createStore } from '../../src/modules/store/store.js';
@@ -111,6 +111,39 @@ test("'same-tag' needs a common tag beside the scope", async () => {
   expect(tabs.map(({ peers, heard }) => `${peers()} ${heard}`)).toEqual(['1 ', '1 hello', '0 ', '0 ']);
 });
 
+test("'same-tag' replays nothing from before the common tag", async () => {
+  const logins = { ada: { scope: 'acme', tags: ['red'] }, ben: { scope: 'acme', tags: ['blue'] } };
+  const { net, open } = await start(logins, [{ leaves: 'same-tag' }, ...TYPES]);
+  const [ada, ben] = [await open('ada'), await open('ben')];
+  net.partition(ben.leaf);
+  void ada.leaf.broadcast(chat, 'before');
+  await net.advance(1000);
+  logins.ben.tags = ['red'];
+  net.heal();
+  await net.advance(10_000);
+  void ada.leaf.broadcast(chat, 'after');
+  await net.advance(1000);
+  expect(ben.heard).toEqual(['after']);
+});
+
+test('a broadcast that nearly fills a frame stays in its scope', async () => {
+  const limits = { frameBytesMax: 65_536 };
+  const net = await createTestCluster(1, { limits, logger: {} });
+  onTestFinished(() => net.close());
+  const gateway = await net.addGateway(net.members[0] as Cluster, {
+    authorize: ({ ticket }) => ({ scope: ticket.repeat(255) }),
+    expose: [{ leaves: true }, ...TYPES],
+  });
+  const heard: string[] = [];
+  const sender = await net.addLeaf(gateway, { ticket: 'a' });
+  const leaves = await Promise.all(['a', 'b'].map((ticket) => net.addLeaf(gateway, { ticket, limits })));
+  for (const leaf of leaves) leaf.on(chat, () => heard.push(leaf.self.scope?.[0] ?? ''));
+  await net.advance(1000);
+  void sender.broadcast(chat, 'x'.repeat(limits.frameBytesMax - 200));
+  await net.advance(3000);
+  expect(heard).toEqual(['a']);
+});
+
 test('servers hear a scope, and reach one by its tag', async () => {
   const { net, server, other, open } = await start({ acme: { scope: 'acme' }, zeta: { scope: 'zeta' }, guest: {} });
   const tabs = [await open('acme'), await open('zeta'), await open('guest')];
@@ -189,16 +222,18 @@ test.each([
 });
 
 test('a fixed id changes scopes only once it is forgotten', async () => {
-  const { net, open, outcome } = await start({
+  const { net, server, open, outcome } = await start({
     acme: { id: idOf(7), scope: 'acme' },
     zeta: { id: idOf(7), scope: 'zeta' },
   });
   const first = await open('acme');
+  const former = server.member(first.leaf.id) as Member;
   await outcome(() => first.leaf.leave());
   const { leaf } = await open('zeta');
   expect(leaf.refusal?.message).toContain('belongs to another scope');
   await net.advance(480_000);
   expect([leaf.status, leaf.self.scope]).toEqual(['connected', 'zeta']);
+  expect(await outcome(() => server.send(former, chat, 'for acme'))).toContain('has changed');
 });
 
 test('one id at two gateways ends in one scope', async () => {

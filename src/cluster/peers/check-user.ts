@@ -8,6 +8,6 @@ import type { Member } from '../events.js';
  */
 export function checkUser(to: Member, current: Member | undefined): void {
   // A server that opens a stream for a user is a sender with a `user` too.
-  if (to.user && current?.via && current.user !== to.user)
+  if (current?.via && ((to.user && current.user !== to.user) || (to.via && current.scope !== to.scope)))
     throw new GossipError('ERR_UNREACHABLE', `the user of leaf ${current.id} has changed`);
 }

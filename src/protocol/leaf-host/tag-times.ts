@@ -5,6 +5,7 @@
 import type { MemberId } from '../../base/member-id.js';
 import type { Context } from '../context.js';
 import type { MemberRow } from '../membership/row.js';
+import { isScopeTag } from '../user-tag.js';
 import type { LeafRecord } from './leaf-host.js';
 
 /** How late a gateway may learn of a tag that another has given. Source: guess; gossip is done by then. */
@@ -71,7 +72,7 @@ export class TagTimes {
         const sender = this.needsSharedTag ? members.get(origin) : undefined;
         const theirs = sender && this.#grants.get(sender);
         if (!theirs) return true;
-        const shared = tags.filter((one) => theirs.has(one));
+        const shared = tags.filter((one) => theirs.has(one) && !isScopeTag(one));
         return shared.length === 0 || shared.some((one) => had(own.get(one)) && had(theirs.get(one)));
       };
     return { surely: check('latestMs'), possibly: check('earliestMs') };
