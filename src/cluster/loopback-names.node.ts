@@ -31,7 +31,9 @@ export async function checkLoopbackNames(transport: Transport, join: unknown): P
   // One transport that other hosts can reach is enough.
   if (!first || !names.every(Boolean)) return;
   const { option, name, ip } = first;
-  const isRemote = (seedIp: string) => !isLoopback(seedIp) && !isWildcard(seedIp) && !isOwnAddress(seedIp);
+  // With `localhost`, a seed at an address of this host is another process. With a host name, it may be this member.
+  const isRemote = (seedIp: string) =>
+    !isLoopback(seedIp) && !isWildcard(seedIp) && !(isLoopback(name) && isOwnAddress(seedIp));
   const found = await Promise.all(seeds.map((seed) => resolveSeed(seed, all[0]?.resolver)));
   const remote = seeds.find((_, at) => found[at]?.some(isRemote));
   if (remote === undefined) return;

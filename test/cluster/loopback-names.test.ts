@@ -55,7 +55,7 @@ test.each([
   await expect(checkLoopbackNames(transport, join)).resolves.toBeUndefined();
 });
 
-test('a seed at an address of this host is not remote', async () => {
+test("only localhost may have a seed at this host's address", async () => {
   const eth0 = [{ address: '203.0.113.1' } as os.NetworkInterfaceInfo];
   const spy = vi.spyOn(os, 'networkInterfaces').mockReturnValue({ eth0 });
   syncBuiltinESMExports();
@@ -63,6 +63,7 @@ test('a seed at an address of this host is not remote', async () => {
     spy.mockRestore();
     syncBuiltinESMExports();
   });
-  await expect(checkLoopbackNames(sockets('web1:7946'), '203.0.113.1:7947')).resolves.toBeUndefined();
-  await expect(checkLoopbackNames(sockets('web1:7946'), '203.0.113.1:7947,web2')).rejects.toThrow(BIND);
+  await expect(checkLoopbackNames(sockets('localhost:7946'), '203.0.113.1:7947')).resolves.toBeUndefined();
+  await expect(checkLoopbackNames(sockets('localhost:7946'), '203.0.113.1:7947,web2')).rejects.toThrow(LOCALHOST);
+  await expect(checkLoopbackNames(sockets('web1:7946'), '203.0.113.1:7946')).rejects.toThrow(BIND);
 });
