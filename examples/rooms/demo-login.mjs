@@ -4,6 +4,16 @@ if (process.env.DEMO_LOGIN !== 'unsafe' || process.env.NODE_ENV === 'production'
 console.warn('The demo login is on: every visitor can pose as any user.');
 
 export const checkLogin = ({ cookie }, _room) => ({ user: cookie('demo-user')?.match(/^\P{Cc}{1,30}$/u)?.[0] });
-export const loginPage = `<!doctype html><meta name="viewport" content="width=device-width"><title>Demo login</title>
-<form onsubmit="document.cookie = 'demo-user=' + encodeURIComponent(user.value.trim()); location = '/' + location.search; return false">
-<label>Demo login, without a password. Your name <input name="user" maxlength="30" required autofocus></label> <button>Log in</button></form>`;
+
+// The other tabs of this browser share the cookie, so they reload.
+const head = `<!doctype html><html lang="en"><meta name="viewport" content="width=device-width"><title>Demo login</title>
+<style>html { color-scheme: light dark; font: 1rem/2 system-ui } input, button { min-height: 2.75rem; font: inherit }</style>
+<script>function setUser(value) {
+  document.cookie = 'demo-user=' + encodeURIComponent(value);
+  new BroadcastChannel('login').postMessage(null);
+  location.replace('/' + location.search);
+}</script>`;
+export const loginPage = `${head}<form onsubmit="setUser(user.value.trim()); return false">
+<label>Demo login, without a password. Your name <input name="user" maxlength="30" pattern=".*\\S.*" dir="auto" required autofocus></label>
+<button>Log in</button></form>`;
+export const logoutPage = `${head}<script>setUser('')</script>`;

@@ -58,6 +58,11 @@ const button = (page: Page, name: string) => page.getByRole('button', { name, ex
 const lists = (page: Page, ...people: string[]) =>
   until(async () => expect(await page.getByRole('listitem').allTextContents()).toEqual(people));
 
+/** Runs the handler of a disabled button. */
+const force = (page: Page, name: string) =>
+  button(page, name).evaluate((one: HTMLElement) => void one.onclick?.(new PointerEvent('click')));
+const problemOf = (page: Page) => page.locator('#problem').textContent();
+
 async function enter(page: Page, label: string, text: string): Promise<void> {
   await page.getByLabel(label).fill(text);
   await page.keyboard.press('Enter');
@@ -76,7 +81,7 @@ async function visit(user: string, room: string, replica: number): Promise<Page>
   links.set(page, link);
   page.on('pageerror', (error) => pageErrors.push(error));
   await page.goto(`${link.url}?${new URLSearchParams({ room })}`);
-  await shows(page, 'status', 'Not connected: please log in');
+  await shows(page, 'status', 'Please log in');
   await photograph(page, 'refused.png');
   await page.getByRole('link', { name: 'Log in' }).click();
   await enter(page, 'Your name', user);
@@ -94,6 +99,24 @@ afterAll(async () => {
   await endAll();
   await rm(folder, { recursive: true, force: true });
   expect(pageErrors).toEqual([]);
+});
+
+test('the first click on an empty backend works', async () => {
+  const [port, empty] = [await freePort(), await mkdtemp(join(folder, 'empty-'))];
+  const page = await browser.newPage();
+  await page.context().addCookies([{ name: 'demo-user', value: 'Ada', url: `http://127.0.0.1:${port}` }]);
+  const replica = await startReplica(port, empty);
+  await page.goto(`http://127.0.0.1:${port}/`);
+  await button(page, '5').click();
+  await lists(page, 'Ada: 5');
+  expect(await problemOf(page)).toBe('');
+
+  replica.kill('SIGSTOP');
+  await shows(page, 'status', 'Reconnecting…');
+  replica.kill('SIGCONT');
+  await shows(page, 'status', 'Connected as Ada.');
+  await page.close();
+  replica.kill('SIGKILL');
 });
 
 test('names as people type them lead to one room', async () => {
@@ -118,7 +141,7 @@ test('names as people type them lead to one room', async () => {
 test('odd room names are refused with the rule', async () => {
   for (const room of [
     'red-team/vote/x',
-    'x'.repeat(61),
+    'x'.repeat(41),
     'x'.repeat(12_000),
     `x${'𠮷'.repeat(150)}`,
     MARKUP,
@@ -126,19 +149,36 @@ test('odd room names are refused with the rule', async () => {
     '\u3164',
   ]) {
     await Promise.all([blue.waitForEvent('load'), enter(blue, 'Room', room)]);
-    await shows(blue, 'status', "a room's name needs 1 to 60");
+    await shows(blue, 'status', "A room's name needs 1 to 40");
     expect(await blue.locator('main').isHidden()).toBe(true);
   }
   await enter(blue, 'Room', 'constructor');
   await lists(blue, 'Ada: no vote');
 });
 
+test('Back shows the name of the earlier room', async () => {
+  await Promise.all([blue.waitForEvent('load'), enter(blue, 'Room', 'green')]);
+  await blue.goBack();
+  await lists(blue, 'Ada: no vote');
+  expect(await blue.getByLabel('Room').inputValue()).toBe('constructor');
+});
+
+test('a double click on Become host reveals nothing', async () => {
+  const { x, y } = (await button(ada, 'Become host').boundingBox()) ?? expect.unreachable();
+  await ada.mouse.dblclick(x + 20, y + 20);
+  await lists(ada, 'Ada (host): no vote', 'Ben: no vote');
+  await ada.mouse.click(x + 20, y + 20);
+  await button(ada, '1').click();
+  await lists(ben, 'Ada (host): voted', 'Ben: no vote');
+  expect(await problemOf(ada)).toBe('');
+});
+
 test('chat, nudges and votes stay in their room', async () => {
-  await button(ada, 'Become host').click();
   await button(ada, '5').click();
   await button(blue, '13').click();
   await lists(ada, 'Ada (host): 5', 'Ben: no vote');
   await lists(ben, 'Ada (host): voted', 'Ben: no vote');
+  await enter(blue, 'Say', '   ');
   await enter(blue, 'Say', 'only for blue');
   await until(async () => expect(await chatOf(blue)).toEqual(['Ada: only for blue']));
   await enter(ben, 'Say', 'Is the migration included?');
@@ -156,13 +196,13 @@ test('a late joiner sees neither cards nor the role', async () => {
   cy = await visit('Cy', 'red-team', 0);
   await lists(cy, 'Ada (host): voted', 'Ben: voted', 'Cy: no vote');
   await shows(cy, 'log', 'Earlier messages are not shown');
-  for (const name of ['Become host', 'Reveal', 'New round']) expect(await button(cy, name).count()).toBe(0);
+  for (const name of ['Become host', 'Reveal', 'New round']) expect(await button(cy, name).isDisabled()).toBe(true);
   await lists(ada, 'Ada (host): 5', 'Ben: voted', 'Cy: no vote');
   await photograph(ada, 'host.png');
-  // The server refuses what the page only hides.
-  await cy.locator('#reveal').dispatchEvent('click');
+  // The server refuses what the page only disables.
+  await force(cy, 'Reveal');
   await shows(cy, 'alert', 'Only the host may do that.');
-  await cy.locator('#claim').dispatchEvent('click');
+  await force(cy, 'Become host');
   await shows(cy, 'alert', 'The host is still here.');
 });
 
@@ -175,9 +215,9 @@ test('a reload keeps votes, also in the last tab', async () => {
 
 test('an offline tab says so, and then catches up', async () => {
   links.get(cy)?.setOnline(false);
-  await shows(cy, 'status', 'Not connected');
-  await button(cy, '3').click();
-  await shows(cy, 'alert', 'That was not sent');
+  await shows(cy, 'status', 'Reconnecting…');
+  for (const name of ['3', 'Nudge']) expect(await button(cy, name).isDisabled()).toBe(true);
+  expect(await cy.getByRole('link').count()).toBe(0);
   await enter(cy, 'Say', 'from the train');
   await shows(cy, 'log', 'from the train (sending)');
   await photograph(cy, 'offline.png');
@@ -190,7 +230,15 @@ test('an offline tab says so, and then catches up', async () => {
   await lists(cy, 'Ada (host): 5', 'Ben: 8', 'Cy: no vote');
   await shows(ben, 'log', 'Cy: from the train');
   await until(async () => expect(await chatOf(cy)).toEqual(['Cy: from the train', 'Ben: meanwhile']));
-  await button(cy, '3').click();
+  expect(await problemOf(cy)).toBe('');
+});
+
+test('a revealed round shows that it is closed', async () => {
+  await cy.reload();
+  await cy.getByText('This round is closed.').waitFor();
+  for (const page of [ada, cy])
+    for (const name of ['3', 'Nudge']) expect(await button(page, name).isDisabled()).toBe(true);
+  await force(cy, '3');
   await shows(cy, 'alert', 'That round is over.');
 });
 
@@ -205,11 +253,11 @@ test('a keyboard alone plays the next round', async () => {
   }
   await press(ada, 'New round', 'Enter');
   await lists(cy, 'Ada (host): no vote', 'Ben: no vote', 'Cy: no vote');
+  expect(await problemOf(cy)).toBe('');
   await press(cy, '2', 'Space');
   await press(ada, '1', 'Enter');
   await lists(cy, 'Ada (host): voted', 'Ben: no vote', 'Cy: 2');
   expect(await cy.locator(':focus').textContent()).toBe('2');
-  expect(await cy.locator('#problem').textContent()).toBe('');
 });
 
 test('a rolling restart loses no vote or message', async () => {
@@ -240,7 +288,7 @@ test('a rolling restart loses no vote or message', async () => {
 
 test('votes survive a crash of all servers, hidden', async () => {
   await endAll();
-  for (const page of [ada, ben, cy, blue]) await shows(page, 'status', 'Not connected');
+  for (const page of [ada, ben, cy, blue]) await shows(page, 'status', 'Reconnecting…');
   replicas = await Promise.all(ports.map((port) => startReplica(port, folder)));
   for (const page of [ada, ben, cy, blue]) await shows(page, 'log', MISSING);
   await button(cy, '5').click();
@@ -284,13 +332,40 @@ test("users' markup stays text, and fits a phone", async () => {
 test('a tab without a login says so, and recovers', async () => {
   await cy.context().clearCookies();
   links.get(cy)?.setOnline(false);
-  await shows(cy, 'status', 'Not connected');
+  await shows(cy, 'status', 'Reconnecting…');
   links.get(cy)?.setOnline(true);
-  await shows(cy, 'status', 'Not connected: please log in');
+  await shows(cy, 'status', 'Please log in');
   await photograph(cy, 'expired.png');
 
   expect(await cy.locator('main').isHidden()).toBe(true);
   await cy.getByRole('link', { name: 'Log in' }).click();
   await enter(cy, 'Your name', 'Cy');
   await lists(cy, `${MARKUP}: no vote`, 'Ada (away): 1', 'Ben (host): 3', 'Cy: 5');
+});
+
+test('a right-to-left name comes before its vote', async () => {
+  const page = await visit('שרה', 'rtl', 0);
+  await button(page, '13').click();
+  await lists(page, 'שרה: 13');
+  const [name, card] = await page.getByRole('listitem').evaluate((row) => {
+    const texts = document.createTreeWalker(row, NodeFilter.SHOW_TEXT);
+    const first = texts.nextNode() as Text;
+    const last = (texts.nextNode() ?? first) as Text;
+    const leftOf = (text: Text, at: number) => {
+      const range = new Range();
+      range.setStart(text, at);
+      range.setEnd(text, at + 1);
+      return range.getBoundingClientRect().left;
+    };
+    return [leftOf(first, 0), leftOf(last, last.length - 1)] as const;
+  });
+  expect(name).toBeLessThan(card);
+});
+
+test('a logout ends all tabs of the browser', async () => {
+  const [second] = await Promise.all([cy.waitForEvent('popup'), cy.evaluate(() => void open(location.href))]);
+  await shows(second, 'status', 'Connected as Cy.');
+  await cy.getByRole('link', { name: 'Log out' }).click();
+  for (const page of [cy, second]) await page.getByRole('link', { name: 'Log in' }).waitFor();
+  await lists(ben, `${MARKUP}: no vote`, 'Ada (away): 1', 'Ben (host): 3', 'Cy (away): 5');
 });

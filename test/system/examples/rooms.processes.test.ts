@@ -1,5 +1,5 @@
-/** The rules of the rooms example on two replicas in virtual time, its guide, and its demo login. */
-import { mkdtemp, rm } from 'node:fs/promises';
+/** The rules of the rooms example on two replicas in virtual time, its README, and its demo login. */
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Cluster, defineMessage, defineRequest } from 'isogossip';
@@ -9,14 +9,17 @@ import { createStore } from 'isogossip/store';
 import { createTestCluster, type TestCluster } from 'isogossip/testing';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { accessRules, openRooms } from '../../../examples/rooms/poker.mjs';
-import { blocksOf, textOf } from '../../support/io/docs.js';
+import { blocksOf, commandsOf, ROOT, textOf } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
 import { endAll, Program } from '../../support/io/program.js';
 import { SERVER, startReplica, stopReplica } from './rooms-replica.js';
 
+const README = 'examples/rooms/README.md';
+
 interface Table {
   host: string | null;
   round: string;
+  shown: boolean;
   votes: [user: string, card: number | 'voted'][];
 }
 
@@ -31,12 +34,7 @@ describe('two replicas', () => {
   const checkLogin = ({ cookie }: Parameters<Authorize>[0], room: string) =>
     closedRooms.has(room) ? 'not invited' : { user: cookie?.('user') };
   const serve = async (member: Cluster) =>
-    createGateway(member, {
-      ...accessRules(checkLogin),
-      url: 'ws://localhost/',
-      channels: createChannels(member),
-      sharedState: await openRooms(member, TTL_MS),
-    });
+    cluster.addGateway(member, { ...accessRules(checkLogin), sharedState: await openRooms(member, TTL_MS) });
 
   /** Lets time pass while a call runs. */
   const during = async <T>(call: Promise<T>, ms = 500) => (await Promise.all([call, cluster.advance(ms)]))[0];
@@ -55,21 +53,20 @@ describe('two replicas', () => {
     leaf.on(chat, ({ data }) => heard.push(data));
     leaf.handle(nudge, () => user);
     await during(leaf.join());
-    const subscribing = createChannels(leaf).subscribe(`room:${room}`);
+    const subscribing = createChannels(leaf).subscribe(room);
     await during(
       subscribing.then((channel) => channel.on<Table>('state', (state) => tables.push(state.get('table') as Table))),
       6000,
     );
     const table = () => tables.at(-1) as Table;
-    const ask = (name: string, data: unknown = null) =>
-      during(leaf.request(leaf.self.via as string, defineRequest(name), data));
+    const ask = (name: string, data: unknown = null) => during(leaf.request(defineRequest(name), data));
     const vote = (card: unknown, round = table().round) => ask('vote', { round, card });
     const sees = () => leaf.members().flatMap(({ via, id }) => (via && id !== leaf.id ? id : []));
     return { leaf, heard, tables, table, ask, vote, sees, cards: () => Object.fromEntries(table().votes) };
   }
 
   beforeEach(async () => {
-    cluster = await createTestCluster(2);
+    cluster = await createTestCluster(2, { logger: {} });
     gateways = await during(Promise.all(cluster.members.map(serve)));
   });
   afterEach(() => cluster.close());
@@ -96,17 +93,26 @@ describe('two replicas', () => {
     await expect(ben.ask('vote')).rejects.toMatchObject({ code: 'invalid' });
   });
 
-  test('a lagging replica reveals no card of the next round', async () => {
+  test('concurrent votes count, and one claim wins', async () => {
     const [ada, ben] = [await open('ada', 'red', 0), await open('ben', 'red', 1)];
-    await ada.ask('claim');
-    await ada.vote(1);
-    await ada.ask('reveal');
-    // A vote overtakes the start of its round.
-    const store = await openStore();
-    await during(store.set('room:red/vote/cy', { user: 'cy', round: 'next', card: 13 }));
-    expect(ben.cards()).toEqual({ ada: 1 });
-    await during(store.set('room:red/round', { id: 'next', shown: false }));
-    expect(ben.cards()).toEqual({ cy: 'voted' });
+    const both = (name: string, data: unknown) =>
+      during(Promise.allSettled([ada, ben].map(({ leaf }) => leaf.request(defineRequest(name), data))));
+    const claims = await both('claim', null);
+    expect(claims.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
+    cluster.partition(cluster.members.slice(0, 1));
+    await both('vote', { round: '', card: 5 });
+    cluster.heal();
+    await cluster.advance(30_000);
+    expect(ada.cards()).toEqual({ ada: 5, ben: 'voted' });
+  });
+
+  test('a full round takes only changed votes', async () => {
+    const [ada, ben] = [await open('ada', 'red', 0), await open('ben', 'red', 1)];
+    const votes = Array.from({ length: 99 }, (_, index) => [`user-${index}`, 1]);
+    await during((await openStore()).set('red', { ...ada.table(), votes }));
+    await ada.vote(3);
+    await expect(ben.vote(5)).rejects.toMatchObject({ code: 'full' });
+    await ada.vote(5);
   });
 
   test('the role passes only when all its tabs are gone', async () => {
@@ -114,6 +120,7 @@ describe('two replicas', () => {
     await open('zoe', 'blue', 0);
     await expect(zoe.ask('reveal')).rejects.toMatchObject({ code: 'forbidden' });
     await zoe.ask('claim');
+    await phone.ask('claim');
     const ada = await open('ada', 'red', 1);
     for (const name of ['reveal', 'next']) await expect(ada.ask(name)).rejects.toMatchObject({ code: 'forbidden' });
     await during(zoe.leaf.leave());
@@ -142,7 +149,7 @@ describe('two replicas', () => {
     gateways.push(await during(serve(late)));
     const eve = await addLeaf('eve', 'red', 2);
     await during(eve.join());
-    const claim = () => during(eve.request(late.id, defineRequest('claim'), null));
+    const claim = () => during(eve.request(defineRequest('claim'), null));
     await expect(claim()).rejects.toMatchObject({ code: 'starting' });
     cluster.heal();
     await cluster.advance(60_000);
@@ -162,25 +169,11 @@ describe('two replicas', () => {
     await blue.vote(8);
     expect(red.cards()).toEqual({ ada: 5 });
     await cluster.advance(90_000);
-    expect(red.table()).toEqual({ host: null, round: '', votes: [] });
+    expect(red.table()).toEqual({ host: null, round: '', shown: false, votes: [] });
     expect(blue.table()).toMatchObject({ host: 'ada', votes: [['ada', 8]] });
 
     const store = await openStore();
-    expect(store.keys().sort()).toEqual(['host', 'played', 'round', 'vote/ada'].map((key) => `room:blue/${key}`));
-  });
-
-  test('a fresh vote outlives the start of its round', async () => {
-    const [ada, ben] = [await open('ada', 'red', 0), await open('ben', 'red', 1)];
-    await ada.ask('claim');
-    await ada.ask('next');
-    await cluster.advance(TTL_MS - 10_000);
-    await ben.vote(8);
-    await cluster.advance(60_000);
-    expect(ada.cards()).toEqual({ ben: 'voted' });
-    await ada.vote(3);
-    await ada.ask('claim');
-    await ada.ask('reveal');
-    expect(ada.cards()).toEqual({ ada: 3, ben: 8 });
+    expect(store.keys()).toEqual(['blue']);
   });
 
   test('rooms share nothing, even those of one user', async () => {
@@ -188,16 +181,16 @@ describe('two replicas', () => {
     const others = [await open('ada', 'red-2', 0), await open('ada', 'blue', 1)];
     await ada.ask('claim');
     await ada.vote(5);
-    await during(ada.leaf.broadcast(chat, 'hello', { tag: 'room:red' }));
+    await during(ada.leaf.broadcast(chat, 'hello'));
     expect(await during(ada.leaf.request(ben.leaf.id, nudge, null))).toBe('ben');
 
     for (const { leaf, ask, sees, heard, table } of others) {
-      for (const options of [{}, { tag: 'room:red' }, { tag: 'user=ada' }])
-        await expect(during(leaf.broadcast(chat, 'stray', options))).rejects.toMatchObject(REFUSED);
+      await during(leaf.broadcast(chat, 'stray'));
+      for (const tag of ['scope=red', 'user=ada']) await during(leaf.broadcast(chat, 'stray', { tag }).catch(() => {}));
       await expect(during(leaf.request(ada.leaf.id, nudge, null))).rejects.toThrow();
-      await expect(during(createChannels(leaf).subscribe('room:red'))).rejects.toMatchObject(REFUSED);
+      await expect(during(createChannels(leaf).subscribe('red'))).rejects.toMatchObject(REFUSED);
       await expect(ask('reveal')).rejects.toMatchObject({ code: 'forbidden' });
-      expect([sees(), heard, table()]).toEqual([[], [], { host: null, round: '', votes: [] }]);
+      expect([sees(), heard, table()]).toEqual([[], [], { host: null, round: '', shown: false, votes: [] }]);
     }
     expect([ada.sees(), ada.heard, ben.heard]).toEqual([[ben.leaf.id], [], ['hello']]);
   });
@@ -213,22 +206,19 @@ describe('two replicas', () => {
     const store = await during(createStore(eve, { name: 'rooms' }), 10_000);
     await ada.ask('claim');
     await ada.vote(5);
-    store.set('room:red/host', 'eve').catch(() => {});
     await cluster.advance(30_000);
-    expect([store.get('room:red/vote/ada'), ada.table().host]).toEqual([undefined, 'ada']);
+    expect(store.get('red')).toBeUndefined();
+    store.set('red', { host: 'eve', votes: [] }).catch(() => {});
+    await cluster.advance(30_000);
+    expect(ada.table().host).toBe('ada');
   });
 
-  test('broadcasts do not follow a tab into another room', async () => {
+  test('a tab cannot move to another room', async () => {
     let room = 'red';
-    const [ada, ben] = [await open('ada', 'red', 0, () => room), await open('ben', 'blue', 1)];
-    cluster.partition(ben.leaf);
-    await during(ada.leaf.broadcast(chat, 'for red', { tag: 'room:red' }));
+    const ada = await open('ada', 'red', 0, () => room);
     room = 'blue';
-    await during(ada.leaf.reconnect());
-    await during(ada.leaf.broadcast(chat, 'for blue', { tag: 'room:blue' }));
-    cluster.heal();
-    await cluster.advance(20_000);
-    expect(ben.heard).toEqual(['for blue']);
+    await expect(during(ada.leaf.reconnect())).rejects.toThrow();
+    expect(ada.leaf.self.scope).toBe('red');
   });
 
   test('a refused tab returns by itself once it may', async () => {
@@ -237,13 +227,13 @@ describe('two replicas', () => {
     closedRooms.add('green');
     await during((gateways[1] as Gateway).disconnect({ user: 'ada' }), 5000);
     expect(ada.table()).toBeUndefined();
-    expect(ada.leaf.health().reasons[0]).toBe('please log in as a user of this room');
+    expect(ada.leaf.health().reasons[0]).toBe('Please log in as a user of this room.');
     cluster.partition(ada.leaf);
     await cluster.advance(90_000);
     expect(ada.leaf.health().reasons[0]).toBe('no other member responds');
     cluster.heal();
     await cluster.advance(65_000);
-    expect(ada.leaf.health().reasons[0]).toBe('please log in as a user of this room');
+    expect(ada.leaf.health().reasons[0]).toBe('Please log in as a user of this room.');
     closedRooms.delete('green');
     await cluster.advance(65_000);
     expect(ada.cards()).toEqual({ ada: 5 });
@@ -257,17 +247,17 @@ describe('two replicas', () => {
     const client = cluster.connect(gateways, { ticket: 'red', headers: { cookie: 'user=ben' }, logger: {} });
     await during(client.request(defineRequest('vote'), { round: '', card: 3 }));
     expect([ada.cards(), ada.sees()]).toEqual([{ ben: 'voted' }, []]);
-    await expect(during(client.subscribe('room:blue'))).rejects.toMatchObject(REFUSED);
-    await expect(during(client.publish('room:red', chat, 'hello'))).rejects.toMatchObject(REFUSED);
+    await expect(during(client.subscribe('blue'))).rejects.toMatchObject(REFUSED);
+    await expect(during(client.publish('red', chat, 'hello'))).rejects.toMatchObject(REFUSED);
   });
 
   test('odd names, visitors and uninvited users are refused', async () => {
     const join = async (user: string, room: string) => during((await addLeaf(user, room)).join());
-    for (const room of ['', 'red/vote/x', 'red team', 'red\n', 'x'.repeat(61)])
-      await expect(join('ada', room)).rejects.toThrow("a room's name needs");
-    await expect(join('', 'red')).rejects.toThrow('please log in');
-    await expect(join('ada', 'private')).rejects.toThrow('please log in');
-    for (const room of ['café', 'हिन्दी', '𠮷'.repeat(60)]) {
+    for (const room of ['', 'red/vote/x', 'red team', 'red\n', 'x'.repeat(41)])
+      await expect(join('ada', room)).rejects.toThrow("A room's name needs");
+    await expect(join('', 'red')).rejects.toThrow('Please log in');
+    await expect(join('ada', 'private')).rejects.toThrow('Please log in');
+    for (const room of ['café', 'हिन्दी', '𠮷'.repeat(40)]) {
       const ada = await open('ada', room, 0);
       await ada.vote(5);
       expect(ada.cards()).toEqual({ ada: 5 });
@@ -278,15 +268,26 @@ describe('two replicas', () => {
 describe('the files', () => {
   afterEach(endAll);
 
-  test("the guide prints the example's own code", () => {
-    const blocks = blocksOf('docs/guide/rooms.md').filter(({ file, language }) => file && language === 'js');
-    expect(blocks.map(({ file }) => file)).toEqual([
-      'poker.mjs',
-      'poker-server.mjs',
-      'demo-login.mjs',
-      'poker-page.js',
-    ]);
-    for (const { file, code } of blocks) expect(code).toBe(textOf(`examples/rooms/${file}`));
+  test("the README's steps put two replicas in one cluster", { timeout: 60_000 }, async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'isogossip-rooms-'));
+    const ports = [await freePort(), await freePort()];
+    for (const { file, code } of blocksOf(README))
+      if (file) await writeFile(join(folder, file), `PORT=${ports[0]}\n${code.replace('3001', `${ports[1]}`)}`);
+    await writeFile(join(folder, 'cluster-key'), '5a'.repeat(32));
+    const commands = commandsOf(README).filter((command) => command.startsWith('node '));
+    for (const command of commands) {
+      const replica = new Program(process.execPath, [...command.split(' ').slice(1, -1), ROOT + SERVER], {}, folder);
+      await replica.prints(/^Open http/m);
+    }
+    const alive = async () => {
+      const args = ['--env-file=poker.env', `${ROOT}dist/cli/main.js`, 'members'];
+      const cli = new Program(process.execPath, args, { ISOGOSSIP_BACKEND: 'file:.isogossip' }, folder);
+      await cli.ended;
+      return cli.printed;
+    };
+    await expect.poll(alive, { timeout: 40_000, interval: 500 }).toMatch(/alive.*\n.*alive/);
+    await endAll();
+    await rm(folder, { recursive: true });
   });
 
   test.each([{ DEMO_LOGIN: '' }, { DEMO_LOGIN: 'unsafe', NODE_ENV: 'production' }])(

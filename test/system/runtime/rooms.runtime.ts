@@ -1,4 +1,4 @@
-/** Runs the server of the rooms example with the commands of its guide. Two replicas stop one after the other. */
+/** Runs the server of the rooms example with the commands of its README. Two replicas stop one after the other. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -34,16 +34,16 @@ async function openTab(user: string, ports: number[]) {
   leaf.on('gap', () => tab.heard.push('gap'));
   leaf.on('resumed', ({ missedMs }) => missedMs > 0 && tab.heard.push('missed'));
   await leaf.join();
-  const channel = await createChannels(leaf).subscribe('room:red');
+  const channel = await createChannels(leaf).subscribe('red');
   channel.on('state', (entries) => (tab.table = entries.get('table')));
   return tab;
 }
 
 test.each(Object.entries(RUNTIMES))(
   '%s hands over its tabs, and keeps votes',
-  { timeout: 90_000 },
+  { timeout: 120_000 },
   async (name, path) => {
-    const typed = commandsOf('docs/guide/rooms.md').find((one) => one.startsWith(`${name} `)) ?? '';
+    const typed = commandsOf('examples/rooms/README.md').find((one) => one.startsWith(`${name} `)) ?? '';
     const flags = typed.split(' ').filter((word) => /^(run|--allow-.*)$/.test(word));
     const folder = await mkdtemp(join(tmpdir(), 'isogossip-rooms-'));
     onTestFinished(() => rm(folder, { recursive: true, force: true }));
@@ -55,15 +55,15 @@ test.each(Object.entries(RUNTIMES))(
     const ada = await openTab('ada', [a, b]);
     const second = await start(b);
     const ben = await openTab('ben', [b]);
-    for (const path of ['', 'login', 'page.js', 'isogossip.js'])
+    for (const path of ['', 'login', 'logout', 'page.js', 'isogossip.js'])
       expect((await fetch(`http://127.0.0.1:${a}/${path}`)).status).toBe(200);
-    await ada.leaf.request(ada.leaf.self.via as string, defineRequest('vote'), { round: '', card: 5 });
-    const table = { host: null, round: '', votes: [['ada', 'voted']] };
+    await ada.leaf.request(defineRequest('vote'), { round: '', card: 5 });
+    const table = { host: null, round: '', shown: false, votes: [['ada', 'voted']] };
     await expect.poll(() => ben.table, WAIT).toEqual(table);
 
     await stopReplica(first);
-    await ada.leaf.broadcast(chat, 'from ada', { tag: 'room:red' });
-    await ben.leaf.broadcast(chat, 'from ben', { tag: 'room:red' });
+    await ada.leaf.broadcast(chat, 'from ada');
+    await ben.leaf.broadcast(chat, 'from ben');
     await expect.poll(() => [ada.heard, ben.heard], WAIT).toEqual([['from ben'], ['from ada']]);
 
     await stopReplica(second);
