@@ -132,9 +132,8 @@ export class ProcessShutdown {
     const untilMs = performance.now() + timeoutMs;
     do await sleep(POLL_MS);
     while (isBusy() && performance.now() < untilMs);
-    // A response that began before the signal has kept its connection alive.
-    inEach('closeIdle');
-    if (!isBusy()) return;
+    // The next request on a keep-alive connection would get 503.
+    if (!isBusy()) return inEach('closeIdle');
     this.#members[0]?.logger.warn(
       `HTTP requests are still open after ${timeoutMs} ms, and can fail because the member leaves now; ` +
         'raise option requestsMs of withShutdown to wait longer',
