@@ -1,0 +1,123 @@
+/** What `withShutdown` does on Node alone. `test/system/runtime/shutdown.runtime.ts` has the steps on each runtime. */
+import { existsSync } from 'node:fs';
+import { afterAll, expect, test } from 'vitest';
+import { startCluster, withShutdown } from '../../src/server/server.node.js';
+import { freePort } from '../support/io/free-port.js';
+import { endAll, Program } from '../support/io/program.js';
+
+afterAll(endAll);
+
+const PRELUDE = `
+  import { once } from 'node:events';
+  import { createServer } from 'node:http';
+  import { setTimeout as sleep } from 'node:timers/promises';
+  import { startCluster, startServer, withShutdown } from 'isogossip/server';
+
+  async function listen(handler, port = 0) {
+    const http = createServer(handler).listen(port, '127.0.0.1');
+    await once(http, 'listening');
+    return { http, url: 'http://127.0.0.1:' + http.address().port };
+  }
+  const stop = () => process.kill(process.pid, 'SIGTERM');
+`;
+
+/** @returns what the program has printed, once it has exited with 0. */
+async function run(code: string, env = {}): Promise<string> {
+  const program = new Program(process.execPath, ['--input-type=module', '-e', PRELUDE + code], env);
+  expect(await program.ended, program.printed).toBe(0);
+  return program.printed;
+}
+
+test('wrong arguments throw before a signal handler is installed', async () => {
+  await using cluster = await startCluster({ bind: '127.0.0.1:0', env: {} });
+  const handlers = process.listenerCount('SIGTERM');
+  const handler = () => {};
+  expect(() => withShutdown(Promise.resolve(cluster) as never, handler)).toThrow('await startServer()');
+  expect(() => withShutdown(cluster, {} as never)).toThrow('and a function');
+  expect(() => withShutdown(cluster, handler, { timeoutMs: 1 } as never)).toThrow('timeoutMs is unknown');
+  for (const leaveMs of [-1, Number.NaN, Number.POSITIVE_INFINITY])
+    expect(() => withShutdown(cluster, handler, { leaveMs })).toThrow('must be from 0 to');
+  expect(process.listenerCount('SIGTERM')).toBe(handlers);
+});
+
+test.concurrent('a handler that throws is logged, and responds with 500', async () => {
+  const printed = await run(`
+    const routes = {
+      '/throws': (response) => { response.setHeader('content-length', 9); throw new Error('at once'); },
+      '/rejects': async () => { throw new Error('later'); },
+      '/breaks': async (response) => { response.write('half'); await sleep(50); throw new Error('midway'); },
+    };
+    const handler = withShutdown(await startCluster(), ({ url }, response) => routes[url](response), { noticeMs: 0 });
+    const { url } = await listen(handler);
+    for (const path in routes) {
+      const response = await fetch(url + path);
+      console.log(path, response.status, await response.text().then(() => 'whole', () => 'cut off'));
+    }
+    stop();
+  `);
+  expect(printed.match(/^\/.*/gm)).toEqual(['/throws 500 whole', '/rejects 500 whole', '/breaks 200 cut off']);
+  expect(printed.match(/(?<=the HTTP handler failed: )(at once|later|midway)/g)).toHaveLength(3);
+  expect(printed).not.toContain('still open');
+});
+
+test.concurrent('waits for a handler that goes on after its response', async () => {
+  const printed = await run(`
+    const cluster = await startCluster();
+    async function routes(_request, response) {
+      response.end();
+      stop();
+      await sleep(500);
+      console.log('afterwards:', cluster.status);
+    }
+    await fetch((await listen(withShutdown(cluster, routes, { noticeMs: 0 }))).url);
+  `);
+  expect(printed).toContain('afterwards: connected');
+});
+
+test.concurrent('hot reloads and several members share one shutdown', async () => {
+  const printed = await run(`
+    const other = await startCluster({ bind: '127.0.0.1:0' });
+    const members = [other];
+    for (let edit = 1; edit <= 20; edit++) {
+      const server = await startServer({ expose: [] });
+      members[1] = server.cluster;
+      const beforeExit = () => console.log('edit', edit, members.map(({ status }) => status).join());
+      withShutdown(server, () => {}, { noticeMs: 0, beforeExit });
+    }
+    await listen(withShutdown(other, () => {}));
+    console.log('handlers:', process.listenerCount('SIGTERM'));
+    stop();
+  `);
+  expect(printed.match(/^(edit|handlers).*/gm)).toEqual(['handlers: 1', 'edit 20 closed,closed']);
+});
+
+test.concurrent('a port that members use stays open, and refuses routes', async () => {
+  const PORT = `${await freePort()}`;
+  const code = `
+    const server = await startServer();
+    async function routes(_request, response) {
+      stop();
+      await sleep(500);
+      for (const path of ['/', '/gossip/live', '/gossip/members']) console.log(path, (await fetch(url + path)).status);
+      response.end();
+    }
+    const { http, url } = await listen(withShutdown(server, routes, { noticeMs: 0 }), process.env.PORT);
+    server.attach(http);
+    await fetch(url);
+  `;
+  const env = { PORT, ISOGOSSIP_JOIN: `ws://127.0.0.1:${PORT}`, ISOGOSSIP_KEY: 'ab'.repeat(32) };
+  expect((await run(code, env)).match(/^\/.*/gm)).toEqual(['/ 503', '/gossip/live 200', '/gossip/members 426']);
+});
+
+/** Gives a command a terminal. Its options differ outside Linux. */
+const SCRIPT = '/usr/bin/script';
+test.runIf(process.platform === 'linux' && existsSync(SCRIPT))('Ctrl-C on a terminal skips the pause', async () => {
+  const CODE = `${PRELUDE}
+    await listen(withShutdown(await startCluster(), () => {}, { noticeMs: 600_000 }));
+    console.log('listening');`;
+  const command = 'exec "$NODE" --input-type=module -e "$CODE"';
+  const program = new Program(SCRIPT, ['-qec', command, '/dev/null'], { CODE, NODE: process.execPath });
+  await program.prints(/listening/);
+  program.type('\x03');
+  expect(await program.ended, program.printed).toBe(0);
+});
