@@ -5,8 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { defineMessage, defineRequest } from 'isogossip';
 import { deflate } from 'isogossip/compressor/deflate';
-import { startServer } from 'isogossip/server';
-import { withShutdown } from '../common/shutdown.mjs';
+import { startServer, withShutdown } from 'isogossip/server';
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
 const { outputFiles } = await build({

@@ -3,8 +3,7 @@ import { createServer } from 'node:http';
 import process from 'node:process';
 import { defineMessage, defineRequest } from 'isogossip';
 import { deflate } from 'isogossip/compressor/deflate';
-import { startServer } from 'isogossip/server';
-import { withShutdown } from '../common/shutdown.mjs';
+import { startServer, withShutdown } from 'isogossip/server';
 
 const echo = defineRequest('echo');
 const server = await startServer({

@@ -4,7 +4,7 @@ WORKDIR /app
 # If your service has a package.json, use COPY package*.json ./ and RUN npm ci --omit=dev
 COPY isogossip-*.tgz ./
 RUN npm install ./isogossip-*.tgz
-COPY service.mjs shutdown.mjs ./
+COPY service.mjs ./
 USER node
 # Cluster traffic uses UDP and TCP on port 7946. Port 8080 serves HTTP.
 EXPOSE 7946/udp 7946/tcp 8080/tcp

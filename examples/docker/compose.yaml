@@ -13,7 +13,7 @@ services:
       ISOGOSSIP_KEY_FILE: /run/secrets/cluster-key
     secrets:
       - cluster-key
-    # Longer than the shutdown: 5 s for the load balancer, 5 s for open requests, and 32 s at most for leave().
+    # Longer than the shutdown: 5 s for the load balancer, 5 s for open requests, and 34 s at most for leave().
     stop_grace_period: 45s
 
 secrets:

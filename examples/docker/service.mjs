@@ -4,8 +4,7 @@ import { createServer } from 'node:http';
 import { defineRequest } from 'isogossip';
 import { createElection } from 'isogossip/election';
 import { createRing } from 'isogossip/ring';
-import { startServer } from 'isogossip/server';
-import { withShutdown } from './shutdown.mjs';
+import { startServer, withShutdown } from 'isogossip/server';
 
 const { PORT = '8080', REPORT_CRON = '* * * * *', SWEEP_MS = '10000' } = process.env;
 const { AUTO_RECOVER, STATE_DIRECTORY, VOTERS } = process.env;

@@ -39,7 +39,7 @@ spec:
         app: shop
     spec:
       # Longer than preStop (5 s) and the shutdown:
-      # 5 s for the load balancer, 5 s for open requests, and 32 s at most for leave().
+      # 5 s for the load balancer, 5 s for open requests, and 34 s at most for leave().
       terminationGracePeriodSeconds: 50
       containers:
         - name: shop

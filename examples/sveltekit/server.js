@@ -1,7 +1,6 @@
 import { createServer } from 'node:http';
-import { startServer } from 'isogossip/server';
+import { startServer, withShutdown } from 'isogossip/server';
 import { handler } from './build/handler.js'; // runs the hook `init`
-import { withShutdown } from './shutdown.mjs';
 
 const server = await startServer(); // the running server
 const http = createServer(withShutdown(server, handler));

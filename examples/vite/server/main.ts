@@ -1,9 +1,8 @@
 import { createServer } from 'node:http';
 import express from 'express';
-import { startServer } from 'isogossip/server';
+import { startServer, withShutdown } from 'isogossip/server';
 import { chat, greet, moved, roll } from '../messages.ts';
 import { loginRoutes, readToken } from './login.ts';
-import { withShutdown } from './shutdown.mjs';
 
 const server = await startServer({
   bind: process.env.ISOGOSSIP_BIND ?? '127.0.0.1:7946', // where the services join

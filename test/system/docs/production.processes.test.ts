@@ -14,7 +14,7 @@ import type { Service } from 'kubernetes-types/core/v1';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { VARIABLES as SERVER_VARIABLES } from '../../../src/server/environment.node.js';
-import { blocksOf, ROOT } from '../../support/io/docs.js';
+import { ROOT } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
 import { endAll, Program } from '../../support/io/program.js';
 import { ts } from '../../support/typescript.js';
@@ -29,12 +29,11 @@ const VARIABLES = [...textOf(SERVICE).matchAll(/const \{(.*)\} = process\.env/g)
 /** Without these, a replica listens on loopback, stays alone or fails to start. */
 const REQUIRED = ['ISOGOSSIP_BIND', 'ISOGOSSIP_JOIN', 'ISOGOSSIP_REPLICAS', 'ISOGOSSIP_KEY_FILE'];
 
-const RECIPE = blocksOf('docs/operate/production.md').find(({ file }) => file === 'shutdown.mjs')?.code ?? '';
-/** The seconds of a time that the service passes to the recipe, or of its default. */
+const SHUTDOWN = textOf('src/server/process-shutdown.node.ts');
+/** The seconds of a time that the service passes to `withShutdown`, or of its default. */
 const secondsOf = (name: string) =>
-  Number(new RegExp(`${name}(?::| =) ([\\d_]+)`).exec(textOf(SERVICE) + RECIPE)?.[1]?.replaceAll('_', '')) / 1000;
-/** `leave()` can exceed its timeout by 7 s. */
-const SHUTDOWN_S = secondsOf('noticeMs') + secondsOf('requestsMs') + secondsOf('leaveMs') + 7;
+  Number(new RegExp(`${name}(?::| =) ([\\d_]+)`).exec(textOf(SERVICE) + SHUTDOWN)?.[1]?.replaceAll('_', '')) / 1000;
+const SHUTDOWN_S = secondsOf('noticeMs') + secondsOf('requestsMs') + secondsOf('leaveMs') + secondsOf('OVERTIME_MS');
 
 function expectVariables(names: unknown[]): void {
   expect(VARIABLES).toEqual(expect.arrayContaining(names));
@@ -118,10 +117,6 @@ test('the shutdown fits the grace periods of Compose and systemd', () => {
   const systemd = /^TimeoutStopSec=(\d+)$/m.exec(textOf('examples/systemd/shop.service'))?.[1];
   for (const grace of [compose, systemd]) expect(Number.parseInt(grace, 10)).toBeGreaterThan(SHUTDOWN_S);
   expect(textOf('docs/operate/production.md')).toContain(`takes ${SHUTDOWN_S} s at most`);
-});
-
-test.each(['common', 'docker', 'sveltekit', 'vite/server'])("examples/%s has the manual's shutdown", (folder) => {
-  expect(textOf(`examples/${folder}/shutdown.mjs`)).toBe(RECIPE);
 });
 
 test('the image has the files that the service imports', () => {

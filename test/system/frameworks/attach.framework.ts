@@ -141,15 +141,15 @@ const WITH_SHUTDOWN = {
 
 test.each(Object.entries(WITH_SHUTDOWN))('%s finishes a request before the member leaves', async (_, lines) => {
   const port = await freePort();
-  await project.saveGuide('docs/operate/production.md');
-  const code = `import { createServer } from 'node:http';
+  const code = `import { createServer as createHttpServer } from 'node:http';
     import { setTimeout as sleep } from 'node:timers/promises';
-    import { startServer } from 'isogossip/server';
-    import { withShutdown } from './shutdown.mjs';
+    import { startServer, withShutdown } from 'isogossip/server';
     const server = await startServer();
+    let http;
+    const createServer = (handler) => (http = createHttpServer(handler));
     async function route() {
       console.log('open');
-      while (!server.gateway.isClosing()) await sleep(10);
+      while (http.listening) await sleep(10);
       await sleep(500);
       return server.cluster.status;
     }

@@ -1,8 +1,9 @@
-/** The manual's shutdown recipes as printed, on Node, Bun and Deno, with HTTP requests that are calling a service. */
+/** `withShutdown` in real processes of Node, Bun and Deno, with HTTP requests that are calling a service. */
 import { once } from 'node:events';
-import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { Agent, get } from 'node:http';
 import { createConnection } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, type TestContext, test, vi } from 'vitest';
 import { connect } from '../../../src/client/index.js';
 import { defineRequest } from '../../../src/index.js';
@@ -17,19 +18,16 @@ const WAIT = { timeout: 30_000, interval: 20 };
 const NODE = [process.execPath];
 const RUNTIMES = { Node: NODE, Bun: BUN, Deno: DENO };
 const OLD_RUNTIMES = HAS_OLD_VERSIONS ? { 'old Bun': OLDEST_BUN, 'old Deno': OLDEST_DENO } : {};
-const FILES = ['operate/production', 'integrations/bun', 'integrations/deno'].flatMap((page) =>
-  blocksOf(`docs/${page}.md`).filter(({ file }) => file),
-);
+const REPLICA = `${ROOT}test/support/io/shutdown-replica.mjs`;
 
-type Recipe = [file: string, runtime: string, command: string[]];
-const on = (file: string, runtimes: Record<string, string[] | undefined>, only = '') =>
-  Object.entries(runtimes).flatMap(([name, command]) => (name.includes(only) ? [[file, name, command] as Recipe] : []));
-const recipesOn = (runtimes: Record<string, string[] | undefined>) => [
-  ...on('api.mjs', runtimes),
-  ...on('site.mjs', runtimes),
-  ...on('bun-site.mjs', runtimes, 'Bun'),
-  ...on('deno-site.mjs', runtimes, 'Deno'),
-];
+type Recipe = [kind: string, api: string, runtime: string, command: string[]];
+const recipesOn = (runtimes: Record<string, string[] | undefined>) =>
+  Object.entries(runtimes).flatMap(([name, command]) =>
+    ['plain', 'server'].flatMap((kind) =>
+      ['node:http', ...(name === 'Node' ? [] : ['serve'])].map((api) => [kind, api, name, command] as Recipe),
+    ),
+  );
+const ON_NODE: Recipe = ['plain', 'node:http', 'Node', NODE];
 
 /** It sends no request, because old Deno never responds on a connection that arrives while its port closes. */
 const refuses = (port: number) =>
@@ -41,11 +39,12 @@ const refuses = (port: number) =>
     socket.on('error', (error: NodeJS.ErrnoException) => resolve(error.code === 'ECONNREFUSED'));
   });
 
-/** Starts a recipe, and a worker that holds each call for a path below /held until the test responds to it. */
-async function start([file, , [command = '', ...args]]: Recipe, { onTestFinished, expect }: TestContext) {
-  await mkdir(`${ROOT}dist.members`, { recursive: true });
-  const folder = await mkdtemp(`${ROOT}dist.members/shutdown-`);
-  for (const { file, code } of FILES) await writeFile(`${folder}/${file}`, code);
+/** Starts a replica, and a worker that holds each call for a path below /held until the test responds to it. */
+async function start(
+  [KIND, API, , [command = '', ...args]]: Recipe,
+  { onTestFinished, expect }: TestContext,
+  { options = {}, FAULT = '', file = REPLICA, ready = '/gossip/ready' } = {},
+) {
   const bind = `127.0.0.1:${await freePort()}`;
   const worker = await startCluster({ bind, tags: ['thumbnails'], requestTimeoutMs: 60_000, logger: {}, env: {} });
   const held = new Map<unknown, () => void>();
@@ -57,13 +56,13 @@ async function start([file, , [command = '', ...args]]: Recipe, { onTestFinished
   worker.on('left', () => void changes.push('left'));
 
   const port = await freePort();
-  const program = new Program(command, [...args, `${folder}/${file}`], { ISOGOSSIP_JOIN: bind, PORT: `${port}` });
+  const env = { KIND, API, FAULT, OPTIONS: JSON.stringify(options), ISOGOSSIP_JOIN: bind, PORT: `${port}` };
+  const program = new Program(command, [...args, file], env);
   const agent = new Agent({ keepAlive: true });
   onTestFinished(async () => {
     program.kill();
     agent.destroy();
     await Promise.all([program.ended, worker.close()]);
-    await rm(folder, { recursive: true });
   });
   /** @returns the status, the header `connection` and the body, or the code of the error. */
   const visit = (path: string, how: Agent | false = agent) =>
@@ -80,76 +79,111 @@ async function start([file, , [command = '', ...args]]: Recipe, { onTestFinished
     await vi.waitUntil(() => held.has(path), WAIT);
     return { response, respond: held.get(path) as () => void };
   };
-  const probe = () => visit(file === 'api.mjs' ? '/ready' : '/gossip/ready', false);
+  const probe = () => visit(ready, false);
   await expect.poll(probe, WAIT).toMatch(/^200/);
-  await expect.poll(() => visit('/'), WAIT).toMatch(/^200 keep-alive "?small"?$/);
+  await expect.poll(() => visit('/'), WAIT).toMatch(/^200 keep-alive small$/);
   return { program, port, changes, visit, hold, probe };
 }
 
 describe.for(recipesOn({ ...RUNTIMES, ...OLD_RUNTIMES }))(
-  '%s on %s',
+  'a %s service with %s on %s',
   { concurrent: true, timeout: 90_000 },
   (recipe) => {
-    const isPlain = recipe[0] === 'api.mjs';
-    // A closed port cannot refuse further requests on a keep-alive connection.
-    const finished = isPlain ? /^200 close late$/ : /^200 \S+ "?late"?$/;
+    const [kind, api, runtime] = recipe;
+    const staysOpen = api === 'serve' && runtime.includes('Deno');
 
-    test('finishes a request that is calling a service at SIGINT', async (context) => {
+    test('serves on after SIGTERM, and finishes open requests', async (context) => {
       const { expect } = context;
-      const { program, port, changes, visit, hold } = await start(recipe, context);
-      const open = await hold('/held');
-      program.kill('SIGINT');
-      if (isPlain) await vi.waitUntil(() => refuses(port), WAIT);
-      else {
-        await expect.poll(() => visit('/', false), WAIT).toMatch(/^503/);
-        expect(await visit('/gossip/live', false)).toMatch(/^200/);
-      }
-      program.kill('SIGINT');
-      await new Promise((resolve) => setTimeout(resolve, 500));
-      open.respond();
-      expect(await open.response, program.printed).toMatch(finished);
-      expect(await program.ended, program.printed).toBe(0);
-      await expect.poll(() => changes, WAIT).toEqual(['left']);
-    });
-
-    test('responds to a probe that has no Host', async (context) => {
-      const { port } = await start(recipe, context);
+      const options = { noticeMs: 3000, requestsMs: 30_000 };
+      const { program, port, changes, visit, hold, probe } = await start(recipe, context, { options });
       const socket = createConnection(port, '127.0.0.1');
       context.onTestFinished(() => void socket.destroy());
-      socket.write(`GET ${isPlain ? '' : '/gossip'}/ready HTTP/1.0\r\n\r\n`);
-      context.expect(String(await once(socket, 'data'))).toMatch(/^HTTP\S+ 200/);
-    });
-
-    test('serves on after SIGTERM, while its readiness fails', async (context) => {
-      const { expect } = context;
-      const { program, port, changes, visit, hold, probe } = await start(recipe, context);
-      const client = isPlain ? undefined : connect({ gateways: `ws://127.0.0.1:${port}/gossip`, logger: {} });
+      // HAProxy's probe has no Host.
+      socket.write('GET /gossip/ready HTTP/1.0\r\n\r\n');
+      expect(String(await once(socket, 'data'))).toMatch(/^HTTP\S+ 200/);
+      const gateways = `ws://127.0.0.1:${port}/gossip`;
+      const client = kind === 'server' ? connect({ gateways, logger: {} }) : undefined;
       context.onTestFinished(() => client?.close());
-      if (client) await expect(client.request(defineRequest('secret'))).rejects.toMatchObject({ code: 'ERR_REFUSED' });
-      const open = await hold('/held');
+      await client?.request(defineRequest('echo'), 1);
+      const statuses: string[] = [];
+      client?.on('status', ({ status }) => statuses.push(status));
+      const [open, streamed] = await Promise.all([hold('/held'), hold('/held/stream')]);
+
       program.kill('SIGTERM');
       await expect.poll(probe, WAIT).toMatch(/^503/);
+      program.kill('SIGINT');
+      expect(await visit('/'), program.printed).toBe('200 close small');
+      if (api === 'serve') expect(await visit('/redirect')).toMatch(/^302 close/);
+
+      if (staysOpen) await expect.poll(() => visit('/', false), WAIT).toMatch(/^503/);
+      else await vi.waitUntil(() => refuses(port), WAIT);
+      if (staysOpen && client) expect(await visit('/gossip/live', false)).toMatch(/^200/);
       program.kill('SIGTERM');
-      expect(await visit('/'), program.printed).toMatch(/^200 close "?small"?$/);
+      if (client) expect([await client.request(defineRequest('echo'), 2), statuses]).toEqual([2, []]);
       open.respond();
-      expect(await open.response, program.printed).toMatch(finished);
+      expect(await open.response, program.printed).toBe('200 close late');
+      await sleep(500);
+      streamed.respond();
+      expect(await streamed.response, program.printed).toMatch(/^200 \S+ first late$/);
       expect(await program.ended, program.printed).toBe(0);
+      expect(program.printed.match(/beforeExit: .*/g)).toEqual(['beforeExit: closed']);
       await expect.poll(() => changes, WAIT).toEqual(['left']);
     });
   },
 );
 
-test.concurrent.for(recipesOn(RUNTIMES))(
-  '%s on %s leaves at the deadline of a slow request',
-  { timeout: 90_000 },
-  async (recipe, context) => {
-    const { expect } = context;
-    const { program, changes, hold } = await start(recipe, context);
-    await hold('/held');
-    program.kill('SIGINT');
-    expect(await program.ended, program.printed).toBe(0);
-    // The call itself would have timed out later.
-    expect(program.printed).toContain('ERR_CLOSED');
-    await expect.poll(() => changes, WAIT).toEqual(['left']);
+describe.for(recipesOn(RUNTIMES).filter(([kind]) => kind === 'plain'))(
+  'a %s service with %s on %s',
+  { concurrent: true, timeout: 90_000 },
+  (recipe) => {
+    test('leaves at the deadline of a slow request', async (context) => {
+      const { expect } = context;
+      const options = { noticeMs: 0, requestsMs: 300 };
+      const { program, changes, hold } = await start(recipe, context, { options });
+      await hold('/held');
+      program.kill('SIGTERM');
+      expect(await program.ended, program.printed).toBe(0);
+      expect(program.printed).toContain('HTTP requests are still open after 300 ms');
+      await expect.poll(() => changes, WAIT).toEqual(['left']);
+    });
+
+    // The manual states this limit: Deno.serve reports a buffered body as sent at once.
+    if (recipe[1] === 'serve' && recipe[2] === 'Deno') return;
+    test('sends a large response to a slow reader', async (context) => {
+      const { program, port } = await start(recipe, context, { options: { noticeMs: 0, requestsMs: 30_000 } });
+      const [response] = await once(get({ host: '127.0.0.1', port, path: '/large' }), 'response');
+      program.kill('SIGTERM');
+      await sleep(1000);
+      context.expect(Buffer.concat(await response.toArray()).length).toBe(30e6);
+      context.expect(await program.ended, program.printed).toBe(0);
+    });
   },
 );
+
+test.concurrent.for([
+  ['leave rejects', /leave\(\) failed during the shutdown: no handover.*beforeExit: /s],
+  ['beforeExit throws', /beforeExit failed during the shutdown: no database/],
+  ['beforeExit hangs', /beforeExit has not finished in time/],
+] as const)('logs and exits with 1 if %s', { timeout: 90_000 }, async ([FAULT, logged], context) => {
+  const { program } = await start(ON_NODE, context, { FAULT, options: { noticeMs: 0, leaveMs: 500 } });
+  program.kill('SIGTERM');
+  context.expect(await program.ended, program.printed).toBe(1);
+  context.expect(program.printed).toMatch(logged);
+});
+
+test.concurrent.for([
+  ['api.mjs', '/ready'],
+  ['site.mjs', '/gossip/ready'],
+])("the manual's %s pauses at SIGINT without a terminal", { timeout: 90_000 }, async ([name, ready], context) => {
+  const { expect } = context;
+  const file = `${ROOT}dist.members/shutdown-${name}`;
+  await mkdir(`${ROOT}dist.members`, { recursive: true });
+  await writeFile(file, blocksOf('docs/operate/production.md').find((block) => block.file === name)?.code ?? '');
+  const { program, changes, visit, probe } = await start(ON_NODE, context, { file, ready });
+  program.kill('SIGINT');
+  await expect.poll(probe, WAIT).toMatch(/^503/);
+  await sleep(500);
+  expect(await visit('/', false)).toBe('200 close small');
+  expect(await program.ended, program.printed).toBe(0);
+  await expect.poll(() => changes, WAIT).toEqual(['left']);
+});

@@ -79,11 +79,7 @@ function programs(): Map<string, { code: string; title: string }> {
 }
 
 const files = programs();
-const given = new Map([
-  [`${ROOT}dist.docs/given.d.ts`, GIVEN],
-  // Other pages import this recipe.
-  [`${ROOT}dist.docs/shutdown.mjs`, files.get(`${ROOT}dist.docs/docs-operate/shutdown.mjs`)?.code ?? ''],
-]);
+const given = new Map([[`${ROOT}dist.docs/given.d.ts`, GIVEN]]);
 const ours = readdirSync(`${ROOT}test/system/types`)
   .filter((name) => name.endsWith('.test-d.ts'))
   .map((name) => `${ROOT}test/system/types/${name}`);
