@@ -63,6 +63,8 @@ function programs(): Map<string, { code: string; title: string }> {
     if ((language !== 'ts' && language !== 'js') || usesFramework(code)) continue;
     // `npm run test:monitoring` installs that page's SDKs, and compiles it.
     if (page === MONITORING_PAGE) continue;
+    // Its files depend on zod. `test/system/browsers/rooms-guide.browser.ts` compiles them.
+    if (page === 'docs/guide/rooms.md') continue;
     if (quotesApplication(page)) continue;
     const title = `${page}: ${section}`;
     const slug = title.replace(/\W+/g, '-');
