@@ -35,6 +35,18 @@ test.each(['connect', 'read'])('EHOSTUNREACH in %s proves it only for a dial', a
   expect(isNotRun(await send())).toBe(syscall === 'connect');
 });
 
+test.each([
+  [['connect', 'connect'], true],
+  [['getaddrinfo'], true],
+  [['connect', 'read'], false],
+  [[], false],
+])('failures of a name in %j prove it: %s', async (syscalls, expected) => {
+  const errors = syscalls.map((syscall) => Object.assign(new Error('failed'), { syscall }));
+  const { send } = await start(accept, () => Promise.reject(new AggregateError(errors)));
+  await send();
+  expect(isNotRun(await send())).toBe(expected);
+});
+
 test('the refusal of a repeated request proves nothing', async () => {
   const { send, renew } = await start(accept, () => new Promise(() => {}), refuse);
   await send();
