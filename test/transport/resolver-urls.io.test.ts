@@ -1,6 +1,6 @@
 /** Members that advertise URLs with names, on real sockets, while the system's DNS fails. */
 import { once } from 'node:events';
-import { type AddressInfo, createServer } from 'node:net';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createCluster, defineRequest } from '../../src/index.js';
 import { DirectFetch } from '../../src/transport/http/direct-fetch.node.js';
@@ -102,6 +102,27 @@ test('a proxy that responds early and resets throws nothing', async () => {
   }
   await new Promise((resolve) => setTimeout(resolve, 50));
   expect(uncaught).not.toHaveBeenCalled();
+});
+
+test.each([
+  ['204 No Content', 32_000_000],
+  ['205 Reset Content\r\ntransfer-encoding: chunked', 1],
+])('an unfinished exchange ends its connection: %j', async (head, bytes) => {
+  const peer = createServer().listen(0, '127.0.0.1');
+  onTestFinished(() => void peer.close());
+  await once(peer, 'listening');
+  const direct = new DirectFetch(undefined, createLookup({ resolver: systemResolver() }));
+  onTestFinished(() => direct.close());
+  const url = `http://peer.test:${(peer.address() as AddressInfo).port}/`;
+  const sent = direct.fetch(url, { method: 'POST', body: new Uint8Array(bytes) });
+  const [socket] = (await once(peer, 'connection')) as [Socket];
+  socket.on('error', () => {});
+  await once(socket, 'readable');
+  socket.write(`HTTP/1.1 ${head}\r\n\r\n`);
+  await sent;
+  await new Promise((resolve) => setTimeout(resolve, 50));
+  await new Promise((resolve) => socket.resume().once('close', resolve));
+  expect(socket.bytesRead).toBeLessThan(32_000_000);
 });
 
 test('after a refused request, a slow answer is awaited', async () => {

@@ -1,6 +1,7 @@
 /**
  * Sends members' plain HTTP requests with `node:http` where the global `fetch` would take another way. It cannot choose
- * its local address or use an earlier answer of DNS, and on Bun and Deno it uses `HTTP_PROXY`, which rarely reaches the addresses of members.
+ * its local address or use an earlier answer of DNS, and on Bun and Deno it uses `HTTP_PROXY`, which rarely reaches the
+ * addresses of members.
  */
 import { Agent, type IncomingMessage, request } from 'node:http';
 import process from 'node:process';
@@ -81,6 +82,10 @@ export class DirectFetch {
       const outgoing = request(url, options, resolve).on('error', reject);
       // Node.js 20 has no listener when a write fails after an early response, such as a proxy's 413.
       outgoing.once('socket', (socket) => socket.off('error', ignore).on('error', ignore));
+      // A peer that has responded early may never read the rest, and no deadline is left to end the connection.
+      outgoing.once('response', (response) =>
+        response.once('end', () => outgoing.socket?.writableLength && outgoing.destroy()),
+      );
       const abort = () => {
         reject(signal?.reason);
         outgoing.destroy();
@@ -98,7 +103,9 @@ function toResponse(incoming: IncomingMessage): Response {
   const headers = Object.entries(incoming.headers).map(([name, value]): [string, string] => [name, String(value)]);
   incoming.on('error', ignore);
   if (STATUSES_WITHOUT_BODY.includes(status)) {
-    incoming.resume();
+    // The parser waits for the body of a 205, which may never end.
+    if (status === 205) incoming.destroy();
+    else incoming.resume();
     return new Response(null, { status, headers });
   }
   const chunks = incoming[Symbol.asyncIterator]();
