@@ -10,7 +10,7 @@ import { TRUSTING } from '../../support/trusting.js';
 import { never, once } from './fleet.js';
 
 /** A worker at the gateway `a`, which hangs. It can move to `b`. The frames from `a` to `b` can be held back. */
-async function world() {
+async function world(see = () => true) {
   const h = new Harness();
   // It is ahead, so that its calls do not look older than a move.
   const apiClock = {
@@ -29,7 +29,7 @@ async function world() {
     return { transport, logger: recorder(), clock: index === 0 ? apiClock : h.clock };
   })) as [Cluster, Cluster, Cluster];
   const gatewayAt = (member: Cluster, url: string) =>
-    createGateway(member, { ...TRUSTING, url, authorize: () => ({ tags: ['worker'] }) });
+    createGateway(member, { ...TRUSTING, url, authorize: () => ({ tags: ['worker'] }), policy: { see } });
   const [first, second] = [await gatewayAt(a, 'wss://a/'), await gatewayAt(b, 'wss://b/')];
   const url = 'wss://balancer/';
   const gateways = new Map([[url, first]]);
@@ -111,4 +111,16 @@ test('a gateway returns no call that has a response', async () => {
   await h.within(worker.leave(), 1000);
   await h.clock.advance(100);
   expect(relay.mock.calls.map(([, packet]) => packet)).toMatchObject([{ status: 'ok' }]);
+});
+
+test('a gateway returns no call to a hidden caller', async () => {
+  let isVisible = true;
+  const { h, api, a, worker, socket } = await world(() => isVisible);
+  const relay = vi.spyOn(a.shell.core.requests as MemberRequests, 'relay');
+  socket.hold();
+  api.request(worker.id, once, 1).catch(() => {});
+  await h.clock.advance(10);
+  isVisible = false;
+  await h.within(worker.leave(), 5000);
+  expect(relay).not.toHaveBeenCalled();
 });
