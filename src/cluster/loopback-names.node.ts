@@ -32,8 +32,11 @@ export async function checkLoopbackNames(transport: Transport, join: unknown): P
   if (!first || !names.every(Boolean)) return;
   const { option, name, ip } = first;
   // With `localhost`, a seed at an address of this host is another process. With a host name, it may be this member.
-  const isRemote = (seedIp: string) =>
-    !isLoopback(seedIp) && !isWildcard(seedIp) && !(isLoopback(name) && isOwnAddress(seedIp));
+  // A seed that also means loopback reaches this member: macOS gives its own name both kinds of addresses.
+  const isRemote = (seedIp: string, _: number, seedIps: string[]) =>
+    !isLoopback(seedIp) &&
+    !isWildcard(seedIp) &&
+    !((isLoopback(name) || seedIps.some(isLoopback)) && isOwnAddress(seedIp));
   const found = await Promise.all(seeds.map((seed) => resolveSeed(seed, all[0]?.resolver)));
   const remote = seeds.find((_, at) => found[at]?.some(isRemote));
   if (remote === undefined) return;

@@ -55,7 +55,7 @@ test.each([
   await expect(checkLoopbackNames(transport, join)).resolves.toBeUndefined();
 });
 
-test("only localhost may have a seed at this host's address", async () => {
+test("a seed at this host's address needs a loopback name", async () => {
   const eth0 = [{ address: '203.0.113.1' } as os.NetworkInterfaceInfo];
   const spy = vi.spyOn(os, 'networkInterfaces').mockReturnValue({ eth0 });
   syncBuiltinESMExports();
@@ -66,4 +66,8 @@ test("only localhost may have a seed at this host's address", async () => {
   await expect(checkLoopbackNames(sockets('localhost:7946'), '203.0.113.1:7947')).resolves.toBeUndefined();
   await expect(checkLoopbackNames(sockets('localhost:7946'), '203.0.113.1:7947,web2')).rejects.toThrow(LOCALHOST);
   await expect(checkLoopbackNames(sockets('web1:7946'), '203.0.113.1:7946')).rejects.toThrow(BIND);
+  HOSTS.mac = ['127.0.0.1', '203.0.113.1'];
+  await expect(checkLoopbackNames(sockets('mac:7946'), 'mac:7947')).resolves.toBeUndefined();
+  HOSTS.fleet = ['127.0.0.1', '203.0.113.2'];
+  await expect(checkLoopbackNames(sockets('web1:7946'), 'fleet')).rejects.toThrow(BIND);
 });
