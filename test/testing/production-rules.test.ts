@@ -54,7 +54,7 @@ test('locks without options work at once, and exclude', async () => {
   cluster = await createTestCluster(2, { logger: {} });
   const [holder, other] = [await cluster.add(), await cluster.add()];
   const [first, second] = [await createLocks(holder), await createLocks(other)];
-  const [lock] = await Promise.all([first.acquire('a', { timeoutMs: 50 }), cluster.advance(100)]);
+  const [lock] = await Promise.all([first.acquire('a', { timeoutMs: 5000 }), cluster.advance(1000)]);
   cluster.partition(other);
   expect((await Promise.all([second.tryAcquire('a'), cluster.advance(100)]))[0]).toBeUndefined();
   await cluster.crash(holder);

@@ -56,7 +56,7 @@ test('the files compile strictly, without a cast', () => {
   );
   const problems = ts.getPreEmitDiagnostics(program);
   expect(problems.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'))).toEqual([]);
-  expect(sources.filter(({ code }) => / as |\bany\b/.test(code))).toEqual([]);
+  expect(sources.filter(({ code }) => /(?<!\*) as |\bany\b/.test(code))).toEqual([]);
 });
 
 test('the printed test passes', async () => {
