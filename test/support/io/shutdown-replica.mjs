@@ -36,7 +36,10 @@ async function onNode({ url }, response) {
   if (url === '/large') return response.end(new Uint8Array(30e6));
   if (!url.endsWith('/stream')) return response.end(await call(url));
   response.write('first ');
-  call(url).then((rest) => response.end(rest));
+  call(url).then(
+    (rest) => response.end(rest),
+    () => response.destroy(),
+  );
 }
 
 async function onFetch({ url }) {
