@@ -253,6 +253,21 @@ test('one id at two gateways ends in one scope', async () => {
   expect(scopes.size).toBe(1);
 });
 
+test("an id's inbox does not move into another scope", async () => {
+  const logins = { acme: { id: idOf(7), scope: 'acme' }, zeta: { id: idOf(7), scope: 'zeta' } };
+  const { net, server, other, second, open } = await start(logins);
+  net.partition(server, other);
+  const acme = await open('acme');
+  net.partition(server, other, acme.leaf);
+  await net.advance(100);
+  server.send(idOf(7), chat, 'for acme').catch(() => {});
+  await acme.leaf.close();
+  const zeta = await open('zeta', {}, second);
+  net.heal();
+  await net.advance(20_000);
+  expect([server.member(idOf(7))?.scope, zeta.heard]).toEqual(['zeta', []]);
+});
+
 test("a client's calls and presence stay in their scope", async () => {
   const logins = { ada: { user: 'ada', scope: 'acme' }, ben: { user: 'ben', scope: 'zeta' } };
   const { net, gateway, saved, outcome } = await start(logins);
