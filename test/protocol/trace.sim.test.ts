@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames af311231bb5b387d, told 4fff5b25, counters 8edd3a4e"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 61ff7b8d62cefbfe, told 4fff5b25, counters 8edd3a4e"`);
 });
 
 test('Go peers among members', () => {
