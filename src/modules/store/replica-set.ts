@@ -25,7 +25,7 @@ export interface Look {
 
 export class ReplicaSet {
   #alive: ReadonlySet<string> = new Set();
-  #full: ReadonlySet<string> = new Set();
+  #full = new Set<string>();
   /** Members that count and that the cluster has forgotten. */
   readonly #lost = new Set<string>();
   /** Members that no longer count, each with its successor, or an empty string. */
@@ -63,6 +63,7 @@ export class ReplicaSet {
       return;
     }
     const counts = this.#full.has(member) || this.#lost.has(member);
+    this.#full.delete(member);
     this.#lost.delete(member);
     this.#struck.delete(member);
     this.#struck.set(member, successor);

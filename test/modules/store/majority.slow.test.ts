@@ -49,6 +49,32 @@ test('a member that left does not count', async () => {
   expect(await outcome(h, stores[0])).toBe('written');
 });
 
+test('a cut-off replica learns who has left meanwhile', async () => {
+  const h = new Harness();
+  let isCut = false;
+  const members = await h.members(5, (index) => {
+    const inner = h.network.transport({ address: `m${index}` });
+    const send: typeof inner.send = async (to, ...rest) => {
+      if (!isCut || (index === 0) === (to === 'm0')) await inner.send(to, ...rest);
+    };
+    return { transport: { ...inner, send } };
+  });
+  const stores: Store[] = [];
+  for (const member of members) stores.push(await storeOn(h, member));
+  await h.clock.advance(15_000);
+  isCut = true;
+  await h.clock.advance(60_000);
+  for (const member of members.slice(2)) await h.within(member.leave(), 30_000);
+  await h.clock.advance(60_000);
+  expect(await outcome(h, stores[0])).toMatch(/^0 of 2 /);
+  isCut = false;
+  await h.clock.advance(60_000);
+  expect(await outcome(h, stores[0])).toBe('written');
+  // The one that stayed still counts.
+  await crash(h, [members[1]]);
+  expect(await outcome(h, stores[0])).toMatch(/^0 of 1 .*; 1 dead or unreachable/);
+});
+
 test('a crashed member counts, even when no longer listed', async () => {
   const { h, members, stores } = await group(4, { tombstoneMs: 60_000 });
   await crash(h, members.slice(2));
