@@ -1,9 +1,12 @@
 /** `leaf.request(type, data)`, which calls the leaf's own server. */
 import { expect, onTestFinished, test } from 'vitest';
 import type { Clock } from '../../src/base/clock.js';
+import { OLDEST_REVISION } from '../../src/base/features.js';
 import { createGateway, type Gateway, type GatewayOptions } from '../../src/gateway/gateway.js';
 import { type Cluster, defineRequest, type GossipError } from '../../src/index.js';
 import { createRing } from '../../src/modules/ring/index.js';
+import type { LeafCore } from '../../src/protocol/leaf/leaf-core.js';
+import type { MemberRow } from '../../src/protocol/membership/row.js';
 import { createTestCluster } from '../../src/testing/index.js';
 import type { WebSocketLike } from '../../src/transport/websocket/connection.js';
 import { recorder } from '../support/cluster-harness.js';
@@ -31,6 +34,11 @@ function delayed(socket: WebSocketLike, clock: Clock, ms: number): WebSocketLike
     later(({ code = 1006 }) => near.ended(code, '')),
   );
   return near;
+}
+
+function announceOldRevision(member: Cluster): void {
+  const row = member.shell.core.members.self as MemberRow;
+  row.traits = { ...row.traits, revision: OLDEST_REVISION };
 }
 
 /** One tab behind a load balancer, which prefers the oldest open server. */
@@ -98,6 +106,42 @@ test.for([
   }
   expect(new Set(await Promise.all(calls))).toEqual(new Set(['saved']));
   expect(runs.sort((a, b) => a - b)).toEqual([...calls.keys()]);
+});
+
+test('a gateway of 0.9.0 affects only its own calls', async () => {
+  const { tab, first, settle, add, open, runs, net } = await world({ hasRing: true });
+  announceOldRevision(first);
+  const results: unknown[] = [];
+  for (const step of [0, 1]) {
+    await add();
+    await settle(tab.join());
+    const left = open[0]?.member.leave();
+    await net.advance(100);
+    const call = tab.request(save, step).catch((error) => error);
+    await net.advance(100);
+    open.shift();
+    results.push(await settle(call, 9000));
+    await settle(left as Promise<void>, 10_000);
+  }
+  expect(results).toMatchObject([{ code: 'ERR_UNREACHABLE' }, open[0]?.member.id]);
+  expect(runs).toEqual([1]);
+});
+
+test('a late failure from 0.9.0 does not repeat a call', async () => {
+  const { tab, first, settle, add, open, runs, net } = await world({ handlerMs: 9000 });
+  announceOldRevision(first);
+  await add();
+  await settle(tab.join());
+  // 0.9.0 reports an aborted handler as it reports a refusal.
+  const { requests } = tab.shell.core as LeafCore;
+  const onReply = requests.onReply.bind(requests);
+  requests.onReply = (reply) => onReply(reply.status === 'ok' ? reply : { ...reply, payload: new Uint8Array() });
+  const call = tab.request(save, 1);
+  await net.advance(100);
+  open.shift();
+  void first.leave({ timeoutMs: 3000 });
+  expect(await settle(call, 15_000)).toMatchObject({ code: 'ERR_UNREACHABLE' });
+  expect(runs).toEqual([1]);
 });
 
 test('a closing gateway serves a leaf that cannot move', async () => {
