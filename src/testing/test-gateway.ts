@@ -12,6 +12,7 @@ import {
 } from '../gateway/gateway.js';
 import { GATEWAY_OPTION_KINDS } from '../gateway/option-kinds.js';
 import { createChannels } from '../modules/channel/index.js';
+import { createStreams } from '../modules/streams/index.js';
 
 type Loose<Options> = { [Name in keyof Options]?: Options[Name] | undefined };
 
@@ -35,5 +36,6 @@ export async function openGateway(member: Cluster, options: TestGatewayOptions):
     ([name, value]) => value != null && Object.hasOwn(GATEWAY_OPTION_KINDS, name),
   );
   const channels = createChannels(member, { serverOnly: serverOnly ?? [] });
+  createStreams(member);
   return createGateway(member, { url: 'ws://localhost/', expose: [], ...Object.fromEntries(rules), channels });
 }

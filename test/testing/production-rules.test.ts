@@ -1,6 +1,8 @@
 import { afterEach, expect, test, vi } from 'vitest';
+import { clientStreams } from '../../src/client/index.js';
 import { defineMessage, defineRequest } from '../../src/index.js';
 import { createLocks } from '../../src/modules/lock/index.js';
+import { createStreams, defineStream } from '../../src/modules/streams/index.js';
 import type { StartServerOptions } from '../../src/server/server.node.js';
 import { createTestCluster, type TestCluster } from '../../src/testing/index.js';
 
@@ -48,6 +50,23 @@ test('callbacks get the types of sessions and messages', async () => {
   });
   await Promise.all([cluster.connect(gateway).publish('lobby', chat, 'hi'), cluster.advance(3000)]);
   expect(seen).toEqual(['Ada', 'hi']);
+});
+
+test("a gateway passes on another member's kept stream", async () => {
+  cluster = await createTestCluster(1);
+  const [worker, other] = [await cluster.add(), await cluster.add()];
+  const words = defineStream<null, string>('words');
+  createStreams(worker).handle(words, async function* () {
+    yield 'hello';
+  });
+  const rules: StartServerOptions = { authorize: () => ({ user: 'ada' }), expose: [words] };
+  const streamsAt = async (member: typeof worker) =>
+    clientStreams(cluster.connect(await cluster.addGateway(member, rules)));
+  const [first, second] = [await streamsAt(worker), await streamsAt(other)];
+  const read = async (opening: Promise<ReadableStream<string> | undefined>) =>
+    (await Promise.all([opening.then((stream) => stream?.getReader().read()), cluster.advance(3000)]))[0]?.value;
+  expect(await read(first.open(words, null, { id: 'a' }))).toBe('hello');
+  expect(await read(second.resume(words, 'a'))).toBe('hello');
 });
 
 test('locks without options work at once, and exclude', async () => {
