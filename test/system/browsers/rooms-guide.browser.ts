@@ -104,4 +104,11 @@ test('the page has cards, cursors and a logout', async () => {
   await shows(ada, 'p', expect.stringContaining('please log in'));
   await shows(other, 'li');
   await shows(ben, 'span');
+
+  // A refused tab can log out, also with a cookie in quotes.
+  await ben.context().addCookies([{ name: 'session', value: '"secret-2"', url }]);
+  await ben.goto(url.replace('plans', 'payroll'));
+  await shows(ben, 'p', expect.stringContaining('no such room'));
+  await ben.getByText('Log out').click();
+  await shows(ben, 'p', expect.stringContaining('please log in'));
 });
