@@ -10,7 +10,7 @@ interface End {
 export const bytesOfId = (id: string) => Buffer.from(id.replaceAll('-', ''), 'hex');
 
 /**
- * @param opened - called for each connection. Its result gets each frame for the browser.
+ * @param opened - called for each connection. Its result gets each frame for the browser, and may change it.
  * @param swaps - pairs of bytes of equal length. In the browser's frames, the first becomes the second.
  */
 export function tap(
@@ -24,8 +24,9 @@ export function tap(
       const [down, up] = [ours.send.bind(ours), ours.peer.send.bind(ours.peer)];
       const received = opened();
       ours.send = (data) => {
-        received(Buffer.from(data));
-        down(data);
+        const frame = Buffer.from(data);
+        received(frame);
+        down(typeof data === 'string' ? data : frame);
       };
       ours.peer.send = (data) => {
         if (typeof data === 'string') return up(data);

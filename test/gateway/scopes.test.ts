@@ -372,3 +372,28 @@ test('modules that start before the admission fail with the reason', async () =>
   expect(logger.lines).toContainEqual(expect.stringMatching(/boss.*a leaf with a scope/));
   expect(ofServer.keys()).toEqual([]);
 });
+
+test('the gateway refuses modules to a leaf that ignores its scope', async () => {
+  const { net, server, gateway, open, outcome } = await start({ acme: { scope: 'acme' } });
+  const voters = [server.id];
+  const ofServer = await createStore(server, { durable: false });
+  const serverLocks = await createLocks(server, { voters });
+  await createElection(server, { name: 'boss', voters });
+  const hideScope = (frame: Buffer) => {
+    while (frame.includes('scope=')) frame.write('other=', frame.indexOf('scope='));
+  };
+  const changed = tap(
+    () => gateway,
+    () => hideScope,
+  );
+  const { leaf } = await open('acme', {}, changed);
+  expect([leaf.self.scope, server.member(leaf.id)?.scope]).toEqual([undefined, 'acme']);
+  const [store, locks] = [await createStore(leaf), await createLocks(leaf, { voters })];
+  const election = await createElection(leaf, { name: 'boss', voters });
+  void store.set('of the leaf', 1);
+  void ofServer.set('of the server', 1);
+  locks.acquire('a').catch(() => {});
+  await net.advance(20_000);
+  expect([ofServer.keys(), store.keys()]).toEqual([['of the server'], ['of the leaf']]);
+  expect([await outcome(() => serverLocks.holder('a')), election.leader]).toEqual([undefined, undefined]);
+});
