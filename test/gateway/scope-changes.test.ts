@@ -1,0 +1,112 @@
+/** A client that changes scopes, with calls that still wait. */
+import { expect, onTestFinished, test } from 'vitest';
+import { type Login, SharedChannels } from '../../src/adapters/react/channels.js';
+import type { Client } from '../../src/client/index.js';
+import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
+import { createTestCluster } from '../../src/testing/index.js';
+
+const chat = defineMessage<string>('chat');
+const save = defineRequest<string, void>('save');
+
+async function start() {
+  const net = await createTestCluster(1, { logger: {} });
+  onTestFinished(() => net.close());
+  const [server] = net.members as [Cluster];
+  const saved: string[] = [];
+  const gateway = await net.addGateway(server, {
+    authorize({ ticket }) {
+      const [user = '', scope] = ticket.split(' in ');
+      return { user, ...(scope && { scope }) };
+    },
+    authorizeChannel: () => true,
+    onPublish: ({ data, from }) => void saved.push(`${data}: ${from.user} in ${from.scope}`),
+    sharedState: ({ scope }) => ({ entries: () => [[`${scope}`, 1] as const], watch: () => () => {} }),
+    expose: [chat, save],
+  });
+  server.handle(save, ({ data, from }) => void saved.push(`${data}: ${from.user} in ${from.scope}`));
+  let ticket = 'ada in acme';
+  const client = net.connect(gateway, { ticket: () => ticket, logger: {} });
+  const logIn = (next: string) => {
+    ticket = next;
+    client.reconnect().catch(() => {});
+  };
+  return { net, client, saved, logIn };
+}
+
+const codeOf = (call: Promise<unknown>) => call.catch(({ code }) => code);
+
+/** What `<GossipProvider>` gives its hooks. */
+function hold(client: Client, name: string) {
+  const shared = new SharedChannels({
+    login: Reflect.get(client, Symbol.for('isogossip.login')) as () => Login,
+    subscribe: (channel, options) => client.subscribe(channel, options),
+    onStatus: (handler) => client.on('status', handler),
+  });
+  return shared.hold(name).channel;
+}
+
+test('a call before the first admission stays out of the next scope', async () => {
+  const { net, client, saved, logIn } = await start();
+  const early = codeOf(client.request(save, 'for acme'));
+  logIn('ada in zeta');
+  void client.request(save, 'for zeta');
+  await net.advance(2000);
+  expect([saved, await early]).toEqual([['for zeta: ada in zeta'], 'ERR_UNREACHABLE']);
+});
+
+test('a call for a scope that was never entered fails', async () => {
+  const { net, client, saved, logIn } = await start();
+  await Promise.all([client.whenReady(), net.advance(1000)]);
+  net.partition(client);
+  await net.advance(200);
+  logIn('ada in zeta');
+  const between = codeOf(client.request(save, 'for zeta'));
+  await net.advance(200);
+  net.heal();
+  logIn('ada in acme');
+  void client.request(save, 'for acme');
+  await net.advance(2000);
+  expect([saved, await between]).toEqual([['for acme: ada in acme'], 'ERR_UNREACHABLE']);
+});
+
+test('without a scope, an early call waits for the login', async () => {
+  const { net, client, saved, logIn } = await start();
+  void client.request(save, 'early');
+  logIn('ada');
+  await net.advance(2000);
+  expect(saved).toEqual(['early: ada in undefined']);
+});
+
+test.each([
+  ['ada in zeta', true, []],
+  ['ada in zeta', false, []],
+  ['ben in acme', true, []],
+  ['ben in acme', false, []],
+  ['ada in acme', true, ['hello: ada in acme']],
+  ['ada in acme', false, ['hello: ada in acme']],
+])("React's publish before a login as %s, subscribed: %s", async (next, isSubscribed, expected) => {
+  const { net, client, saved, logIn } = await start();
+  await Promise.all([client.whenReady(), net.advance(1000)]);
+  const held = isSubscribed && hold(client, 'lobby');
+  await net.advance(1000);
+  net.partition(client);
+  await net.advance(200);
+  const published = codeOf((held || hold(client, 'lobby')).publish(chat, 'hello'));
+  net.heal();
+  logIn(next);
+  await net.advance(2000);
+  expect([saved, await published]).toEqual([expected, expected.length > 0 ? undefined : 'ERR_REFUSED']);
+});
+
+test("React's presence and shared state stay in their scope", async () => {
+  const { net, client, logIn } = await start();
+  const channel = hold(client, 'lobby');
+  const read = () => [[...(channel.entries?.keys() ?? [])], channel.users()?.get('ada')];
+  channel.followState();
+  channel.setPresence({}, { of: 'acme' });
+  await net.advance(1000);
+  expect(read()).toEqual([['acme'], [{ of: 'acme' }]]);
+  logIn('ada in zeta');
+  await net.advance(15_000);
+  expect(read()).toEqual([['zeta'], [{}]]);
+});
