@@ -397,3 +397,19 @@ test('the gateway refuses modules to a leaf that ignores its scope', async () =>
   expect([ofServer.keys(), store.keys()]).toEqual([['of the server'], ['of the leaf']]);
   expect([await outcome(() => serverLocks.holder('a')), election.leader]).toEqual([undefined, undefined]);
 });
+
+test('a leaf cannot ask for a member of a scope', async () => {
+  const { net, server, gateway, open } = await start({ acme: { scope: 'acme' }, guest: {} });
+  const [acme, other] = [await open('acme'), await open('guest')];
+  const swaps = [[bytesOfId(other.leaf.id), bytesOfId(acme.leaf.id)]] as const;
+  const changed = tap(
+    () => gateway,
+    () => () => {},
+    swaps,
+  );
+  const { leaf } = await open('guest', {}, changed);
+  leaf.forget(other.leaf.id);
+  await net.advance(1000);
+  expect(leaf.members().map(({ id }) => id)).toContain(server.id);
+  expect([leaf.member(other.leaf.id), leaf.member(acme.leaf.id)]).toEqual([undefined, undefined]);
+});
