@@ -39,6 +39,7 @@ const codeOf = (call: Promise<unknown>) => call.catch(({ code }) => code);
 function hold(client: Client, name: string) {
   const shared = new SharedChannels({
     login: Reflect.get(client, Symbol.for('isogossip.login')) as () => Login,
+    abandoned: Reflect.get(client, Symbol.for('isogossip.abandoned')) as () => number,
     subscribe: (channel, options) => client.subscribe(channel, options),
     onStatus: (handler) => client.on('status', handler),
   });
@@ -96,6 +97,52 @@ test.each([
   logIn(next);
   await net.advance(2000);
   expect([saved, await published]).toEqual([expected, expected.length > 0 ? undefined : 'ERR_REFUSED']);
+});
+
+test('calls as the page loads run in the first scope', async () => {
+  const { net, client, saved } = await start();
+  const calls = [
+    client.request(save, 'request'),
+    client.publish('news', chat, 'message'),
+    hold(client, 'lobby').publish(chat, 'hook'),
+  ].map(codeOf);
+  await net.advance(2000);
+  expect(await Promise.all(calls)).toEqual([null, undefined, undefined]);
+  expect(saved.sort()).toEqual(['hook: ada in acme', 'message: ada in acme', 'request: ada in acme']);
+});
+
+test.each([
+  ['ada in zeta', ['late: ada in zeta'], 'ERR_UNREACHABLE'],
+  ['ada', ['early: ada in undefined', 'late: ada in undefined'], undefined],
+])("React's publish before the first admission, then a login as %s", async (next, expected, code) => {
+  const { net, client, saved, logIn } = await start();
+  void client.whenReady();
+  const channel = hold(client, 'lobby');
+  const early = codeOf(channel.publish(chat, 'early'));
+  logIn(next);
+  void channel.publish(chat, 'late');
+  await net.advance(2000);
+  expect([saved, await early]).toEqual([expected, code]);
+});
+
+test("React's publish for a scope that was never entered fails", async () => {
+  const { net, client, saved, logIn } = await start();
+  await Promise.all([client.whenReady(), net.advance(1000)]);
+  logIn('ada in zeta');
+  const channel = hold(client, 'lobby');
+  const between = codeOf(channel.publish(chat, 'for zeta'));
+  logIn('ada in acme');
+  void channel.publish(chat, 'for acme');
+  await net.advance(2000);
+  expect([saved, await between]).toEqual([['for acme: ada in acme'], 'ERR_UNREACHABLE']);
+});
+
+test("React's first publish stays out of the next scope", async () => {
+  const { net, client, saved, logIn } = await start();
+  const early = codeOf(hold(client, 'lobby').publish(chat, 'for acme'));
+  logIn('ada in zeta');
+  await net.advance(2000);
+  expect([saved, await early]).toEqual([[], 'ERR_UNREACHABLE']);
 });
 
 test("React's presence and shared state stay in their scope", async () => {
