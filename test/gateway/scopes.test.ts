@@ -3,6 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { clientStreams } from '../../src/client/index.js';
 import type { Admission, Exposed } from '../../src/gateway/gateway.js';
 import { type Cluster, defineMessage, defineRequest, defineStream, type Member } from '../../src/index.js';
+import { TYPES as BUILT_IN } from '../../src/messages/message-types.js';
 import { createElection } from '../../src/modules/election/index.js';
 import { createLocks } from '../../src/modules/lock/index.js';
 import { createStore } from '../../src/modules/store/store.js';
@@ -177,6 +178,21 @@ test('a trusted leaf neither sees nor reaches a scope', async () => {
   await net.advance(1000);
   expect(trusted.leaf.status).toBe('connected');
   expect([trusted.peers(), trusted.heard, acme.peers(), acme.heard]).toEqual([0, [], 0, []]);
+});
+
+test('an older server that missed a probe is asked again', async () => {
+  const { net, rules, open } = await start({ acme: { scope: 'acme' } });
+  const [member, older] = [await net.add(), await net.add()];
+  await net.advance(3000);
+  Object.defineProperty(member.shell.core.members.get(older.id), 'revision', { value: 7 });
+  const probe = { type: BUILT_IN.gateway.type, schema: undefined, answerSchema: undefined };
+  const stopHanging = older.handle(probe, () => new Promise(() => {}));
+  const { leaf } = await open('acme', {}, await net.addGateway(member, rules));
+  await net.advance(3000);
+  expect(leaf.refusal?.message).toContain('scopes wait until all gateways are upgraded');
+  stopHanging();
+  await net.advance(30_000);
+  expect(leaf.self.scope).toBe('acme');
 });
 
 test("the gateway's callbacks and events get the scope", async () => {
