@@ -44,6 +44,7 @@ test.concurrent('a handler that throws is logged, and responds with 500', async 
   const printed = await run(`
     const routes = {
       '/throws': (response) => { response.setHeader('content-length', 9); throw new Error('at once'); },
+      '/status': (response) => response.writeHead(400, 'two\\nlines'),
       '/rejects': async () => { throw new Error('later'); },
       '/breaks': async (response) => { response.write('half'); await sleep(50); throw new Error('midway'); },
     };
@@ -55,7 +56,12 @@ test.concurrent('a handler that throws is logged, and responds with 500', async 
     }
     stop();
   `);
-  expect(printed.match(/^\/.*/gm)).toEqual(['/throws 500 whole', '/rejects 500 whole', '/breaks 200 cut off']);
+  expect(printed.match(/^\/.*/gm)).toEqual([
+    '/throws 500 whole',
+    '/status 500 whole',
+    '/rejects 500 whole',
+    '/breaks 200 cut off',
+  ]);
   expect(printed.match(/(?<=the HTTP handler failed: )(at once|later|midway)/g)).toHaveLength(3);
   expect(printed).not.toContain('still open');
 });
@@ -72,6 +78,24 @@ test.concurrent('waits for a handler that goes on after its response', async () 
     await fetch((await listen(withShutdown(cluster, routes, { noticeMs: 0 }))).url);
   `);
   expect(printed).toContain('afterwards: connected');
+});
+
+test.concurrent.for([
+  ['pipelined requests', 'handler(request, response)'],
+  ['a request in a middleware', "response.once('close', () => setImmediate(handler, request, response))"],
+])('forgets %s of a visitor who has gone', async ([, pass]) => {
+  const printed = await run(`
+    import { connect } from 'node:net';
+    const handler = withShutdown(await startCluster(), () => {}, { noticeMs: 0, requestsMs: 500 });
+    const { http } = await listen((request, response) => ${pass});
+    const visitor = connect(http.address().port, '127.0.0.1');
+    visitor.write('GET / HTTP/1.1\\r\\nHost: localhost\\r\\n\\r\\n'.repeat(20));
+    const [{ socket }] = await once(http, 'request');
+    visitor.destroy();
+    await once(socket, 'close');
+    stop();
+  `);
+  expect(printed).not.toMatch(/still open|MaxListeners/);
 });
 
 test.concurrent('hot reloads and several members share one shutdown', async () => {
