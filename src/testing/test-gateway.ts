@@ -1,5 +1,7 @@
 /** Starts a gateway without a listener from the options of `startServer`. */
+import { checkKnown } from '../base/read-options.js';
 import type { Cluster } from '../cluster/cluster.js';
+import { CLUSTER_OPTION_KINDS } from '../cluster/options.js';
 import {
   type AuthorizeInput,
   createGateway,
@@ -29,8 +31,34 @@ export interface TestGatewayOptions<Entry extends Exposed = Exposed, Check = Aut
   serverOnly?: readonly string[] | undefined;
 }
 
-/** Other options, such as `backend`, are ignored. So is `limits`, which in `startServer` is the member's. */
+const { transport: _transport, ...memberKinds } = CLUSTER_OPTION_KINDS;
+const { listen: _listen, channels: _channels, ...gatewayKinds } = GATEWAY_OPTION_KINDS;
+
+/** The names that `startServer` accepts. Its own tables are in modules that need Node. */
+export const SERVER_OPTIONS = {
+  ...memberKinds,
+  ...gatewayKinds,
+  advertise: true,
+  autoRecover: true,
+  backend: true,
+  bind: true,
+  connectionLimits: true,
+  defaultPort: true,
+  env: true,
+  key: true,
+  keyFile: true,
+  path: true,
+  replicas: true,
+  serverOnly: true,
+  sessionTtlMs: true,
+  setup: true,
+  tcpOnly: true,
+};
+
+/** Other options of `startServer`, such as `backend`, are ignored. So is `limits`, which there is the member's. */
 export async function openGateway(member: Cluster, options: TestGatewayOptions): Promise<Gateway> {
+  for (const [name, value] of Object.entries(options))
+    if (value != null) checkKnown(`option ${name}`, name, SERVER_OPTIONS);
   const { connectionLimits, serverOnly } = options;
   const rules = Object.entries({ ...options, limits: connectionLimits }).filter(
     ([name, value]) => value != null && Object.hasOwn(GATEWAY_OPTION_KINDS, name),

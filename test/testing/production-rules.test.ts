@@ -1,10 +1,11 @@
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, expectTypeOf, test, vi } from 'vitest';
 import { clientStreams } from '../../src/client/index.js';
 import { defineMessage, defineRequest } from '../../src/index.js';
 import { createLocks } from '../../src/modules/lock/index.js';
 import { createStreams, defineStream } from '../../src/modules/streams/index.js';
 import type { StartServerOptions } from '../../src/server/server.node.js';
 import { createTestCluster, type TestCluster } from '../../src/testing/index.js';
+import type { SERVER_OPTIONS } from '../../src/testing/test-gateway.js';
 
 let cluster: TestCluster;
 afterEach(async () => {
@@ -37,6 +38,13 @@ test('a gateway applies the options of startServer', async () => {
   await expect(ada.subscribe('internal')).rejects.toMatchObject({ code: 'ERR_REFUSED' });
   const eve = cluster.connect(gateway, { ticket: 'eve', logger: {} });
   await expect(eve.request(echo, 'hi')).rejects.toMatchObject({ code: 'ERR_REFUSED' });
+});
+
+test.for(['polcy', 'listen'])('a gateway refuses the option %s, as startServer does', async (name) => {
+  cluster = await createTestCluster(1);
+  const rules = { authorize: () => true, [name]: () => {} };
+  await expect(cluster.addGateway(await cluster.add(), rules)).rejects.toThrow(`option ${name} is unknown`);
+  expectTypeOf<keyof typeof SERVER_OPTIONS>().toEqualTypeOf<keyof StartServerOptions>();
 });
 
 test('callbacks get the types of sessions and messages', async () => {
