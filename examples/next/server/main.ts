@@ -1,6 +1,7 @@
 /** Serves Next.js and the gateway on one port. It runs in place of `next dev` and `next start`. */
-import { createServer, type ServerResponse } from 'node:http';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { createServer, type RequestListener } from 'node:http';
+import { withShutdown } from 'isogossip/server';
 import { startRoom } from './room';
 
 const dev = process.argv.includes('--dev');
@@ -18,8 +19,18 @@ const { default: next } = await import('next');
 const app = next({ dev, port, hostname });
 await app.prepare().catch(fail); // also reads the .env files
 
+// Next.js passes the work of `after()` to `waitUntil`. It may still publish, so a request is open until that has ended.
+const context = new AsyncLocalStorage<{ waitUntil(work: Promise<unknown>): void }>();
+Object.assign(globalThis, { [Symbol.for('@next/request-context')]: { get: () => context.getStore() } });
+const handle = app.getRequestHandler();
+const routes: RequestListener = async (request, response) => {
+  const afterwards: Promise<unknown>[] = [];
+  await context.run({ waitUntil: (work) => afterwards.push(work.catch(console.error)) }, handle, request, response);
+  for (const work of afterwards) await work;
+};
+
 const server = await startRoom(fail).catch(fail);
-const http = createServer(app.getRequestHandler()).on('error', fail);
+const http = createServer(withShutdown(server, routes, dev ? { noticeMs: 0, requestsMs: 0 } : {})).on('error', fail);
 server.attach(http);
 http.listen(port, hostname, () => console.log(`Open http://${hostname}:${port}`));
 
@@ -31,30 +42,3 @@ http.once('request', () => {
     setTimeout(() => socket.bytesWritten || socket.destroy(), 10_000);
   });
 });
-
-// The callback of `http.close()` would also wait for WebSockets.
-const responses = new Set<ServerResponse>();
-http.on('request', ({ socket }, response) => {
-  responses.add(response);
-  response.once('close', () => {
-    responses.delete(response);
-    // A proxy would send more requests on this connection, after Next.js has closed.
-    if (!http.listening) socket.end();
-  });
-});
-async function finishRequests(): Promise<void> {
-  while (responses.size > 0) await sleep(50);
-  await app.close(); // waits for the callbacks of `after()`
-}
-
-async function stop(): Promise<void> {
-  http.close();
-  for (const response of responses) response.shouldKeepAlive = false;
-  const finished = dev || finishRequests().catch(console.error);
-  await Promise.race([finished, sleep(5000)]); // first, because they may still publish
-  await server.close(); // moves the browsers to other replicas
-  await Promise.race([finished, sleep(5000)]);
-  process.exit();
-}
-let stopping: Promise<void> | undefined;
-for (const signal of ['SIGTERM', 'SIGINT']) process.on(signal, () => (stopping ??= stop().catch(fail)));

@@ -41,7 +41,14 @@ async function install(): Promise<App> {
   const greet = MANUAL.find(({ file }) => file === 'app/greet/route.ts')?.code ?? '';
   const pause = 'await new Promise((resolve) => setTimeout(resolve, 2000));';
   const slow = { file: 'app/slow/route.ts', code: greet.replace('const { channels }', `${pause} $&`) };
-  for (const { file, code } of [config, slow, ...MANUAL]) {
+  const later = {
+    file: 'app/later/route.ts',
+    code: `import { after } from 'next/server';\n${greet}`.replace(
+      /const \{ channels \}.*\n.*/,
+      (lines) => `after(async () => { ${pause.replace('2000', '7000')} ${lines.replace('Welcome', 'Goodbye')} });`,
+    ),
+  };
+  for (const { file, code } of [config, slow, later, ...MANUAL]) {
     if (!file) continue;
     await mkdir(dirname(join(app.folder, file)), { recursive: true });
     await writeFile(join(app.folder, file), code);
@@ -219,6 +226,8 @@ test('a route that is running at SIGTERM still publishes', async () => {
   const ada = await logIn(staying.url, 'Ada');
   await sees(ada, 'Online: Ada');
   const headers = { cookie: `session=${(await ada.context().cookies())[0]?.value}`, expect: '100-continue' };
+  // Its `after()` publishes when the pause for the load balancer has ended.
+  expect(await statusOf(`${leaving.url}/later`, { method: 'POST', headers: { cookie: headers.cookie } })).toBe(204);
   const agent = new Agent({ keepAlive: true });
   const post = request(`${leaving.url}/slow`, { method: 'POST', headers, agent }).end();
   await once(post, 'continue');
@@ -226,6 +235,7 @@ test('a route that is running at SIGTERM still publishes', async () => {
   expect(response.statusCode).toBe(204);
   expect(response.headers.connection).toBe('close');
   await sees(ada, 'The server: Welcome, Ada');
+  await sees(ada, 'The server: Goodbye, Ada');
 });
 
 test('only a WebSocket that nobody accepts is closed', async () => {
