@@ -292,10 +292,9 @@ describe('further rules for imports', () => {
     expect(refused(/^src\/(base|subscriptions)\//, ({ own }) => own)).toEqual([]);
     const allowed = ({ target }: Import) => !IN_MODULE.test(target) || target.startsWith(ADMIN);
     expect(refused(/^src\/dashboard\//, allowed)).toEqual([]);
-    // A test cluster's gateways have channels, as those of `startServer` do.
-    expect(refused(/^src\/testing\//, (one) => allowed(one) || one.target === 'src/modules/channel/index.ts')).toEqual(
-      [],
-    );
+    // A test cluster's gateways have channels and streams, as those of `startServer` do.
+    const ofGateways = ['src/modules/channel/index.ts', 'src/modules/streams/index.ts'];
+    expect(refused(/^src\/testing\//, (one) => allowed(one) || ofGateways.includes(one.target))).toEqual([]);
   });
 
   test('only the build reads the page of the dashboard', () => {
