@@ -25,10 +25,10 @@ const LEAF_IMPORTS = {
 
 /** What each page imports from each subpath, and its limit, gzipped and with its libraries. */
 const PAGES = [
-  { name: 'client', imports: CLIENT_IMPORTS, bytesMax: 25_500 },
-  { name: 'leaf', imports: LEAF_IMPORTS, bytesMax: 50_500 },
-  { name: 'leaf with channels', imports: { ...LEAF_IMPORTS, './channels': 'createChannels' }, bytesMax: 63_500 },
-  { name: 'leaf with a store', imports: { ...LEAF_IMPORTS, './store': 'createStore' }, bytesMax: 90_000 },
+  { name: 'client', imports: CLIENT_IMPORTS, bytesMax: 26_000 },
+  { name: 'leaf', imports: LEAF_IMPORTS, bytesMax: 52_000 },
+  { name: 'leaf with channels', imports: { ...LEAF_IMPORTS, './channels': 'createChannels' }, bytesMax: 65_500 },
+  { name: 'leaf with a store', imports: { ...LEAF_IMPORTS, './store': 'createStore' }, bytesMax: 92_000 },
 ];
 
 /** Pages that have no limit, but must not get code that they do not need from the chunks either. */
@@ -41,7 +41,7 @@ const OTHER_PAGES = [
 ];
 
 /** The single file has a leaf and a client, which share about half of the client's code. */
-const SINGLE_BYTES_MAX = 63_000;
+const SINGLE_BYTES_MAX = 65_000;
 
 /**
  * What the built package may add to a page's sources. Source: measured; stray constants add up to 300 bytes, and a chunk

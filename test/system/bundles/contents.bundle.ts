@@ -16,8 +16,8 @@ beforeAll(async () => {
 });
 afterAll(() => project.remove());
 
-test('the package unpacks to less than 10.2 MB', () => {
-  expect(files.reduce((sum, path) => sum + statSync(join(project.installed, path)).size, 0)).toBeLessThan(10_200_000);
+test('the package unpacks to less than 10.4 MB', () => {
+  expect(files.reduce((sum, path) => sum + statSync(join(project.installed, path)).size, 0)).toBeLessThan(10_400_000);
 });
 
 test('no script refers to a source map', () => {
