@@ -309,7 +309,7 @@ test.each(['before', 'during'])('a member answers for what it confirmed %s its h
 
 test.each([true, false])('a view admits only senders that its leaf sees (%s)', async (isVisible) => {
   const member = await new Harness().member();
-  const leaf = { id: 'leaf', sees: () => isVisible } as unknown as Leaf;
+  const leaf = { id: 'leaf', hasOwnList: true, sees: () => isVisible } as unknown as Leaf;
   const views = new Views(member.shell.core as Core, 'all');
   expect([views.admit(leaf, member.id), views.knows(leaf, member.id)]).toEqual([isVisible, isVisible]);
 });

@@ -93,7 +93,7 @@ test.each(FROM_GATEWAY)('gateway packet %# keeps its bytes', (packet, hex) => {
 test('hello and welcome append the revision, and later fields are ignored', () => {
   for (const [codec, [packet, hex], fields, appended] of [
     [TO_GATEWAY, FROM_CLIENT[0], { revision: 7 }, '07'],
-    [TO_CLIENT, FROM_GATEWAY[0], { revision: 7, payloadOption: 'a', frameBytesMax: 9 }, '07016109'],
+    [TO_CLIENT, FROM_GATEWAY[0], { revision: 7, payloadOption: 'a', frameBytesMax: 9, scope: 'b' }, '070161090162'],
   ] as [typeof TO_GATEWAY, [ToGateway, string], object, string][]) {
     const later = { ...packet, ...fields };
     expect(codec.encode(later, new Writer())).toEqual(bytesOf(`${hex}${appended}`));

@@ -14,7 +14,7 @@ function search(leader: string | undefined, leadership?: Leadership, idempotent 
   const owner = {
     name: 'locks',
     absence: '',
-    cluster: { shell: {} } as never,
+    cluster: { shell: { core: { self: { tags: [] } } } } as never,
     clock,
     voters,
     leadership,
