@@ -56,6 +56,7 @@ export class ProcessShutdown {
   readonly #listeners = new Map<object, Listener>();
   /** For each open request, what ends its keep-alive connection. */
   readonly #requests = new Set<{ endKeepAlive: (() => void) | undefined }>();
+  readonly #unreachable = new FinalizationRegistry<() => void>((release) => release());
   #closesPorts = false;
 
   constructor() {
@@ -95,6 +96,19 @@ export class ProcessShutdown {
     this.#requests.add(request);
     if (this.hasBegun) endKeepAlive?.();
     return () => void this.#requests.delete(request);
+  }
+
+  /**
+   * Makes the member's leave wait until a promise settles or is garbage collected. A handler never returns if it
+   * waits for the `end` of an upload, or for a `drain`, after its visitor has gone.
+   */
+  holdFor<T>(work: Promise<T>): Promise<T> {
+    const release = this.hold();
+    this.#unreachable.register(work, release, release);
+    return work.finally(() => {
+      this.#unreachable.unregister(release);
+      release();
+    });
   }
 
   async #run(givesNotice: boolean): Promise<void> {

@@ -42,9 +42,14 @@ test('wrong arguments throw before a signal handler is installed', async () => {
 
 test.concurrent('a handler that throws is logged, and responds with 500', async () => {
   const printed = await run(`
+    import { Readable } from 'node:stream';
     const routes = {
       '/throws': (response) => { response.setHeader('content-length', 9); throw new Error('at once'); },
       '/status': (response) => response.writeHead(400, 'two\\nlines'),
+      '/length': (response) => response.writeHead(200, { 'content-length': 9, name: '日本' }),
+      '/chunked': (response) => response.writeHead(200, { 'transfer-encoding': 'chunked', name: '日本' }),
+      '/empty': (response) => response.writeHead(204, { name: '日本' }),
+      '/pipes': (response) => { Readable.from(['late']).pipe(response); throw new Error('piped'); },
       '/rejects': async () => { throw new Error('later'); },
       '/breaks': async (response) => { response.write('half'); await sleep(50); throw new Error('midway'); },
     };
@@ -59,10 +64,62 @@ test.concurrent('a handler that throws is logged, and responds with 500', async 
   expect(printed.match(/^\/.*/gm)).toEqual([
     '/throws 500 whole',
     '/status 500 whole',
+    '/length 500 whole',
+    '/chunked 500 whole',
+    '/empty 500 whole',
+    '/pipes 500 whole',
     '/rejects 500 whole',
     '/breaks 200 cut off',
   ]);
   expect(printed.match(/(?<=the HTTP handler failed: )(at once|later|midway)/g)).toHaveLength(3);
+  expect(printed).not.toContain('still open');
+});
+
+test.concurrent('a hook that throws again only ends the connection', async () => {
+  const printed = await run(`
+    function routes(_request, response) {
+      response.writeHead = () => { throw new Error('hook'); };
+      response.end();
+    }
+    const { url } = await listen(withShutdown(await startCluster(), routes, { noticeMs: 0 }));
+    await fetch(url).catch(() => console.log('cut off'));
+    stop();
+  `);
+  expect(printed).toContain('cut off');
+});
+
+test.concurrent('a list of headers arrives whole during the shutdown', async () => {
+  const printed = await run(`
+    const pairs = [['set-cookie', 'a=1'], ['set-cookie', 'b=2']];
+    const routes = ({ url }, response) => response.writeHead(200, url === '/flat' ? pairs.flat() : pairs).end();
+    const { url } = await listen(withShutdown(await startCluster(), routes, { noticeMs: 600_000 }));
+    stop();
+    await once(process, 'SIGTERM');
+    for (const path of ['/flat', '/pairs']) {
+      const { status, headers } = await fetch(url + path);
+      console.log(path, status, headers.get('connection'), headers.getSetCookie().join());
+    }
+    process.exit();
+  `);
+  expect(printed.match(/^\/.*/gm)).toEqual(['/flat 200 close a=1,b=2', '/pairs 200 close a=1,b=2']);
+});
+
+test.concurrent('forgets a handler that waits for an aborted upload', async () => {
+  const printed = await run(`
+    import { connect } from 'node:net';
+    import { setFlagsFromString } from 'node:v8';
+    import { runInNewContext } from 'node:vm';
+    const routes = (request) => new Promise((resolve) => request.resume().on('end', resolve));
+    const { http } = await listen(withShutdown(await startCluster(), routes, { noticeMs: 0 }));
+    const visitor = connect(http.address().port, '127.0.0.1');
+    visitor.write('POST / HTTP/1.1\\r\\nHost: localhost\\r\\nContent-Length: 9\\r\\n\\r\\nhalf');
+    http.on('request', (_request, response) => {
+      response.once('close', stop);
+      visitor.destroy();
+    });
+    setFlagsFromString('--expose-gc');
+    setInterval(runInNewContext('gc'), 100);
+  `);
   expect(printed).not.toContain('still open');
 });
 
