@@ -32,7 +32,7 @@ async function mistyped(workerVersion: Version, tag: string) {
 }
 
 test('doctor exits with 1, and prints a tag as text', { timeout: 60_000 }, async () => {
-  const run = await mistyped(today, 'workers\u001b[2J\u009b\u202e\n');
+  const run = await mistyped(today, 'workers\u001b[2J\u009b\n\u202e');
   const { code, stdout } = await run(today, 'doctor');
   expect(code).toBe(1);
   expect(stdout).toMatch(/^role-unserved: .* the role "worker" .* the tags "workers.*"\n {2}fix: /m);
