@@ -40,6 +40,7 @@ export default {
   disableSources: true,
   // The two halves of the v1 plug-in are opaque to users; packets are described in docs/internals/protocol/packets.md.
   intentionallyNotExported: [
+    'Lookup',
     'Additions',
     'EventOf',
     'FieldFor',
