@@ -18,6 +18,8 @@ if (role === 'worker') {
     return data;
   });
   process.on('SIGTERM', () => void cluster.leave().then(() => process.exit(0)));
+  // The caller lists this worker before its first call.
+  await cluster.join(seed);
 } else {
   const workers = createGroup(cluster, { tag: 'worker' });
   const totals = { sent: 0, open: 0, failures: [] as string[] };
