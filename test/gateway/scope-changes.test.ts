@@ -39,7 +39,7 @@ const codeOf = (call: Promise<unknown>) => call.catch(({ code }) => code);
 function hold(client: Client, name: string) {
   const shared = new SharedChannels({
     login: Reflect.get(client, Symbol.for('isogossip.login')) as () => Login,
-    abandoned: Reflect.get(client, Symbol.for('isogossip.abandoned')) as () => number,
+    guard: Reflect.get(client, Symbol.for('isogossip.guard')) as () => (hasLoginEnded: boolean) => void,
     subscribe: (channel, options) => client.subscribe(channel, options),
     onStatus: (handler) => client.on('status', handler),
   });

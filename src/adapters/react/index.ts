@@ -69,8 +69,8 @@ const Context = /* @__PURE__ */ createContext<Provided | undefined>(undefined);
 const CODEC = /* @__PURE__ */ Symbol.for('isogossip.codec');
 /** The key of the function that returns a client's current login. */
 const LOGIN = /* @__PURE__ */ Symbol.for('isogossip.login');
-/** The key of the function that counts a client's abandoned admissions. */
-const ABANDONED = /* @__PURE__ */ Symbol.for('isogossip.abandoned');
+/** The key of the function that keeps a waiting message from a client's next login. */
+const GUARD = /* @__PURE__ */ Symbol.for('isogossip.guard');
 const NO_MEMBERS: readonly Member[] = /* @__PURE__ */ Object.freeze([]);
 const nothing = (): undefined => undefined;
 
@@ -103,7 +103,7 @@ function provide({ client, cluster, channels }: GossipProviderProps): Provided {
   const shared = new SharedChannels({
     codec: (source as Record<symbol, Codec> | undefined)?.[CODEC],
     login: (client as Record<symbol, () => Login> | undefined)?.[LOGIN],
-    abandoned: (client as Record<symbol, () => number> | undefined)?.[ABANDONED],
+    guard: (client as Record<symbol, () => (hasLoginEnded: boolean) => void> | undefined)?.[GUARD],
     async subscribe(name, options) {
       if (source) return source.subscribe(name, options);
       throw new TypeError('a leaf needs <GossipProvider channels={createChannels(cluster)}>');
