@@ -14,9 +14,11 @@ const OF_ADA = /lovelace|secret/;
 test("no byte of a browser's first user reaches the second", { timeout: 240_000 }, async () => {
   const site = await openPageSite(new URL('next-user-page.ts', import.meta.url));
   onTestFinished(site.close);
+  // An attempt that has read its ticket before a logout may arrive after it, so the server ends the session too.
+  const sessions = new Set<string | undefined>();
   const { cluster, gateway } = await startScenarioGateway({
     listen: webSocketListener({ server: site.server, path: '/gossip' }),
-    authorize: ({ ticket }) => (ticket ? { user: ticket } : 'please log in'),
+    authorize: ({ ticket }) => (sessions.has(ticket) ? { user: ticket } : 'please log in'),
     expose: [{ leaves: 'same-tag' }, { store: 'notes', write: true }],
   });
   onTestFinished(() => cluster.close());
@@ -29,7 +31,10 @@ test("no byte of a browser's first user reaches the second", { timeout: 240_000 
   async function openDevice(user: string) {
     const context: BrowserContext = await browser.newContext();
     const frames = { sent: '', received: '' };
-    const logIn = (value: string) => context.addCookies([{ name: 'user', value, url: site.url }]);
+    async function logIn(value: string) {
+      sessions.add(value);
+      await context.addCookies([{ name: 'user', value, url: site.url }]);
+    }
     async function load(known?: Page, query = '') {
       const page = known ?? (await context.newPage());
       if (!known)
@@ -59,6 +64,7 @@ test("no byte of a browser's first user reaches the second", { timeout: 240_000 
   await tab.evaluate("store.set('secret offline', 'secret')");
   await oldTab.evaluate("store.set('secret of the old tab', 'secret')");
   await laptop.context.clearCookies();
+  sessions.delete(ADA);
   await gateway.disconnect({ user: ADA });
   isOffline = false;
   expect(await oldTab.evaluate('reconnect()')).toEqual(Array(2).fill(expect.stringContaining('please log in')));
