@@ -66,7 +66,7 @@ export function schemeOf(value: unknown, source: string): 'postgres' | 'redis' |
   if (/^(redis|valkey)s?:\/\//i.test(text)) return 'redis';
   if (/^file:/i.test(text)) return 'file';
   if (VARIABLE.test(text)) throw invalid(source, UNEXPANDED);
-  const forms = 'postgres://USER:PASSWORD@HOST/DATABASE, redis://:PASSWORD@HOST, rediss://… or file:DIRECTORY';
+  const forms = 'postgres://HOST/DATABASE, redis://HOST, rediss://HOST or file:DIRECTORY';
   const hint = /^(https?|prisma(\+postgres)?):/i.test(text) ? ". Use the provider's TCP URL, not its HTTP API" : '';
   throw invalid(source, `must be a string of the form ${forms}${hint}`);
 }
@@ -107,7 +107,7 @@ export function readServerUrl(value: string, source: string, kind: 'postgres' | 
   const port = Number(parameters.get('port') || portText || (kind === 'postgres' ? 5432 : 6379));
   if (server.includes('$')) throw invalid(source, UNEXPANDED);
   if (!/^(\/.*|[\p{L}\w.:%-]+)$/u.test(host) || !Number.isInteger(port) || port < 1 || port > 65_535) {
-    const form = `${kind}://USER:PASSWORD@HOST:PORT`;
+    const form = `USER:PASSWORD@HOST:PORT after ${kind}://`;
     const fix = 'Put an IPv6 address in brackets. If a shell or .env file cut the URL short, quote it';
     throw invalid(source, `needs exactly one host and a valid port, as in ${form}. ${fix}`);
   }

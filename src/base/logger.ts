@@ -4,6 +4,8 @@
  * by its `bindings` method, and gets the fields as the first argument.
  */
 
+import { hideUrlSecrets } from './errors.js';
+
 /** Logs one message with optional structured fields. */
 export type LogMethod = (message: string, fields?: Record<string, unknown>) => void;
 
@@ -52,7 +54,11 @@ export function resolveLogger(
     (level: LogLevel): LogMethod =>
     (message, own) => {
       const all = { ...fields, ...own };
-      const line = prefix + message;
+      for (const [name, value] of Object.entries(all)) {
+        // In a browser's stack, line numbers follow the query of a script.
+        if (typeof value === 'string' && name !== 'stack') all[name] = hideUrlSecrets(value);
+      }
+      const line = prefix + hideUrlSecrets(message);
       const empty = Object.keys(all).length === 0;
       const method = logger[level] as ((...line: unknown[]) => void) | undefined;
       quietly(() => method?.apply(logger, empty ? [line] : 'bindings' in logger ? [all, line] : [line, all]));

@@ -1,5 +1,5 @@
 /** The status of a member, derived from what it knows about the others, and its response to health probes. */
-import { shorten } from '../base/errors.js';
+import { hideUrlSecrets, shorten } from '../base/errors.js';
 import type { HealthReason, HealthReasons } from '../base/health-reason.js';
 import type { MemberId } from '../base/member-id.js';
 import type { MembershipChange } from '../protocol/effect.js';
@@ -136,7 +136,9 @@ export class Status {
       ...this.#sources.flatMap((problems) => problems()),
       ...this.core.incidents.open.map(({ message }) => message),
       ...Array.from(this.#warnings.values(), ({ reason }) => reason),
-    ].map((one) => (typeof one === 'string' ? { kind: 'problem', text: one } : one));
+    ]
+      .map((one): HealthReason => (typeof one === 'string' ? { kind: 'problem', text: one } : one))
+      .map((one) => ({ ...one, text: hideUrlSecrets(one.text) }));
   }
 
   /** Adds a source of ongoing problems that leave the member ready. */

@@ -3,7 +3,7 @@
  */
 
 import { STRING_BYTES_MAX } from '../base/default-sizes.js';
-import { GossipError } from '../base/errors.js';
+import { GossipError, hideUrlSecrets } from '../base/errors.js';
 import { hidePassword } from '../base/read-options.js';
 
 /** `https://host:port/path`, `srv+https://name/path`; `ws` and `wss` alike. */
@@ -31,8 +31,9 @@ export function parseUrl(text: string, address = text): URL {
   let url: URL;
   try {
     url = new URL(text);
-  } catch (cause) {
-    throw invalid(address, 'it is not a valid URL; write scheme://host[:port]/path', cause);
+  } catch {
+    // The platform's error would quote the whole URL.
+    throw invalid(address, 'it is not a valid URL; write scheme://host[:port]/path');
   }
   if (url.username !== '' || url.password !== '') throw invalid(address, 'it must not contain a user name or password');
   if (url.port === '0') throw invalid(address, 'port 0 is not a destination; write the port that the peer listens on');
@@ -81,15 +82,20 @@ export function readPath(text: string): string {
 export function checkLength(text: string, bytesMax: number = STRING_BYTES_MAX): void {
   // A UTF-16 unit is at least one byte of UTF-8, so that the encoder never sees a text much above the limit.
   if (text.length > bytesMax || new TextEncoder().encode(text).length > bytesMax) {
-    throw invalid(`${text.slice(0, 40)}…`, `it is longer than ${bytesMax} bytes`);
+    throw invalid(`${shown(text).slice(0, 40)}…`, `it is longer than ${bytesMax} bytes`);
   }
+}
+
+/** An invalid address may lack the `://` by which an error finds URLs. */
+function shown(address: string): string {
+  return hideUrlSecrets(hidePassword(address)).replace(/\?\S+/g, '?***');
 }
 
 /** The error of an address that cannot be used. */
 export function invalid(text: string, why: string, cause?: unknown): GossipError {
   return new GossipError(
     'ERR_ADDRESS',
-    `cannot use the address ${JSON.stringify(typeof text === 'string' ? hidePassword(text) : text)}: ${why}`,
+    `cannot use the address ${JSON.stringify(typeof text === 'string' ? shown(text) : text)}: ${why}`,
     {
       cause,
     },

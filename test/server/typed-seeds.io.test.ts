@@ -29,6 +29,9 @@ test.each([
   'ws:/ada:secret@127.0.0.1:1',
   'amqp://:secret@127.0.0.1:1',
   'ada:secret@127.0.0.1:1',
+  'amqp://ada:123/secret@127.0.0.1:1',
+  'ws://127.0.0.1:99999/gossip?token=secret',
+  `ws://ada:123/${'secret'.repeat(300)}@127.0.0.1:1`,
 ])('no error shows the password in address %#', async (address) => {
   const lines: unknown[] = [];
   const note = (...values: unknown[]) => void lines.push(values);
@@ -64,4 +67,17 @@ test('a password is not quoted as an invalid port', () => {
 
 test('reading addresses needs no lookbehind, which old Safari lacks', () => {
   expect(`${readAddresses}${hidePassword}`).not.toMatch(/\(\?<[=!]/);
+});
+
+test.each(['ws', 'http'])('a failed %s join prints no password or query', async (scheme) => {
+  const lines: unknown[] = [];
+  const note = (...values: unknown[]) => void lines.push(values);
+  const seed = `${scheme}://127.0.0.1:1/secret@127.0.0.1:1/?token=secret`;
+  const logger = { debug: note, info: note, warn: note, error: note };
+  const cluster = await startCluster({ key: 'ab'.repeat(32), logger, bind: '127.0.0.1:0', join: seed, env: {} });
+  onTestFinished(() => cluster.close());
+  note(await cluster.join(seed).catch((error) => error), cluster.health());
+  const printed = inspect(lines, { depth: 10, maxArrayLength: null });
+  expect(printed).toContain(`${scheme}://***@127.0.0.1:1/?***`);
+  expect(printed).not.toContain('secret');
 });
