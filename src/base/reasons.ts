@@ -30,3 +30,8 @@ export const BEHIND = 10;
 export const SUCCESSOR = 11;
 /** Withdraws {@link SUCCESSOR}: the other gateways are closing too, or the move takes too long. */
 export const NO_SUCCESSOR = 12;
+
+/** A retry does not shorten a ticket, so one that is too large counts as refused, and calls do not wait. */
+export function ticketRefusal(error: unknown): Reason | undefined {
+  return (error as { code?: unknown } | undefined)?.code === 'ERR_TOO_LARGE' ? MISMATCH : undefined;
+}

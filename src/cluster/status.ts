@@ -126,7 +126,10 @@ export class Status {
         this.refusal ?? this.#rejection ?? `no seed or gateway has responded yet${this.#why && `: ${this.#why}`}`,
       ],
       connected: [],
-      isolated: [this.refusal ?? 'no other member responds'],
+      // Pages show a leaf's reason to visitors.
+      isolated: [
+        this.refusal ?? (this.core.self.via ? 'no connection to the server; reconnecting' : 'no other member responds'),
+      ],
       leaving: ['this member is leaving'],
       closed: ['this member is closed'],
     };

@@ -64,11 +64,29 @@ export function encodeFailure(error: GossipError, env: WireEnv): Uint8Array | un
   }
 }
 
+/**
+ * Tells the caller that the codec has refused a value, and nothing about that value.
+ * @returns `undefined` for any other error.
+ */
+export function encodeCodecFailure(error: unknown, env: WireEnv): Uint8Array | undefined {
+  try {
+    return error instanceof GossipError && error.code === 'ERR_CODEC'
+      ? encodeValue({ code: error.code }, env)
+      : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 /** Reads the payload of a failed response. @returns `undefined` if it has no reason. */
 export function readFailure(payload: Uint8Array | undefined, env: WireEnv): GossipError | undefined {
   if (!payload?.length || payload.length > REASON_BYTES_MAX) return undefined;
   try {
     const { code, error, message, temporary } = decodeValue(payload, env) as Record<string, unknown>;
+    if (code === 'ERR_CODEC') {
+      const fix = 'use plain data without cycles, nested no deeper than its limits.depthMax';
+      return new GossipError('ERR_HANDLER', `the receiver cannot decode the request or encode a result; ${fix}`);
+    }
     if (typeof message !== 'string') return undefined;
     if (code !== 'ERR_INVALID_DATA') return new RequestError(error as string, message, { temporary: !!temporary });
     return new GossipError(code, `the request does not match the receiver's schema: ${message}`);

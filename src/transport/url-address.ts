@@ -92,12 +92,9 @@ function shown(address: string): string {
 }
 
 /** The error of an address that cannot be used. */
-export function invalid(text: string, why: string, cause?: unknown): GossipError {
+export function invalid(text: string, why: string): GossipError {
   return new GossipError(
     'ERR_ADDRESS',
     `cannot use the address ${JSON.stringify(typeof text === 'string' ? shown(text) : text)}: ${why}`,
-    {
-      cause,
-    },
   );
 }

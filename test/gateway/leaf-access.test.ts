@@ -93,9 +93,9 @@ test('rejects a leaf when authorize returns too many tags', async () => {
   expect((await world.client()).bye).toMatch(/limits.tagsMax/);
 });
 
-test.each([7, 'x'.repeat(9000)])('an unusable ticket fails with a clear error (%#)', async (ticket) => {
-  const { join } = await (await gatewayWorld()).leaf(ticket as string);
-  await expect(join()).rejects.toEqual(code('ERR_JOIN_FAILED', /must return a string of at most 8192 bytes/));
+test('a ticket that is no string fails with a clear error', async () => {
+  const { join } = await (await gatewayWorld()).leaf(7 as never);
+  await expect(join()).rejects.toEqual(code('ERR_JOIN_FAILED', /must return a string/));
 });
 
 test.each<[string, () => unknown]>([

@@ -12,7 +12,7 @@ import type { RunningHandlers } from '../../base/running-handlers.js';
 import type { Contexts } from '../../base/tracing.js';
 import { checkType, type RequestType, type Schema, validate } from '../../messages/message.js';
 import { isModuleType, isNativeOnly, keyOf, readNamed, type TypeKey } from '../../messages/message-types.js';
-import { encodeFailure, RequestError } from '../../messages/request-error.js';
+import { encodeCodecFailure, encodeFailure, RequestError } from '../../messages/request-error.js';
 import type { Effect } from '../../protocol/effect.js';
 import type { Input } from '../../protocol/input.js';
 import { MAY_HAVE_RUN } from '../../protocol/requests/unreachable.js';
@@ -186,7 +186,7 @@ export class Responder {
         void this.#run(exchange, type, entry, decodeValue(data, this.options), sender, { context, browserContext });
       } catch (error) {
         this.owner.drop('payloadsNotDecoded', `type ${type} from ${from.id}: ${errorMessage(error)}`);
-        this.#reply(exchange, 'failed');
+        this.#reply(exchange, 'failed', encodeCodecFailure(error, this.options));
       }
     }
   }
@@ -247,7 +247,10 @@ export class Responder {
         [status, payload] = ['unreachable', markOf(deadline)];
       else if (refused) owner.invalid(refused, type, error, `type ${type} from ${from.id}`);
       else if (error instanceof RequestError) payload = encodeFailure(error, options);
-      else owner.failed(error, type);
+      else {
+        owner.failed(error, type);
+        payload = encodeCodecFailure(error, options);
+      }
       // An exception of the schema (`cause`) stays private.
       if (refused === 'requestsInvalid' && isSchemaIssue(error)) payload = encodeFailure(error, options);
     } finally {

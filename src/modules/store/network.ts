@@ -200,7 +200,7 @@ export class Network {
         if (this.store.life.isClosing && this.store.replica.isPaused) this.#warnOfWrongDates();
       } catch (error) {
         this.store.host.count('tellsFailed');
-        if (errorMessage(error) === DENIED_TEXT) this.#warnOfRefusal('put');
+        if (errorMessage(error).endsWith(DENIED_TEXT)) this.#warnOfRefusal('put');
         if ((error as GossipError).code === 'ERR_TOO_LARGE') this.oversize?.check(message);
       }
     };

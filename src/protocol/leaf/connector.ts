@@ -13,6 +13,7 @@ import {
   type Reason,
   SUCCESSOR,
   TEMPORARY,
+  ticketRefusal,
 } from '../../base/reasons.js';
 import { Reconnect, TICKET_TIMEOUT_MS } from '../../base/reconnect.js';
 import type { ByeWhy } from '../../wire/packet.js';
@@ -138,7 +139,7 @@ export class Connector {
   takeTicket(attempt: number, ticket: string | Error): void {
     if (this.phase !== 'ticket' || attempt <= this.#staleAttempt) return;
     if (typeof ticket === 'string') this.#attach(ticket);
-    else if (attempt === this.#attempt) this.lost(ticket.message);
+    else if (attempt === this.#attempt) this.lost(ticket.message, ticketRefusal(ticket));
   }
 
   /** Ignores the tickets that were requested so far. */

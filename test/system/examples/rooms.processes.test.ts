@@ -230,7 +230,7 @@ describe('two replicas', () => {
     expect(ada.leaf.health().reasons[0]).toBe('Please log in as a user of this room.');
     cluster.partition(ada.leaf);
     await cluster.advance(90_000);
-    expect(ada.leaf.health().reasons[0]).toBe('no other member responds');
+    expect(ada.leaf.health().reasons[0]).toBe('no connection to the server; reconnecting');
     cluster.heal();
     await cluster.advance(65_000);
     expect(ada.leaf.health().reasons[0]).toBe('Please log in as a user of this room.');
@@ -239,7 +239,7 @@ describe('two replicas', () => {
     expect(ada.cards()).toEqual({ ada: 5 });
     cluster.partition(ada.leaf);
     await cluster.advance(20_000);
-    expect(ada.leaf.health().reasons[0]).toBe('no other member responds');
+    expect(ada.leaf.health().reasons[0]).toBe('no connection to the server; reconnecting');
   });
 
   test('a client votes in its own room, unseen', async () => {
