@@ -1,4 +1,4 @@
-/** The change of keys that `docs/operate/keys.md` describes, with members that talk all the time, each of them given the file at another moment. */
+/** The change of keys that `docs/operate/production.md` describes, with members that talk all the time, each of them given the file at another moment. */
 
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -78,9 +78,13 @@ class Member {
 
 test('a key is changed while members run, and no message is lost', { timeout: 60_000 }, async () => {
   needsPosix('sh');
-  const [begin, ...steps] = commandsOf('docs/operate/keys.md').map((command) =>
-    command.replace('openssl rand -hex 32', `echo ${randomBytes(32).toString('hex')}`),
+  const commands = commandsOf('docs/operate/production.md');
+  const [from, to] = ['openssl rand -hex 32 > cluster-key', 'cp new-key cluster-key'].map((one) =>
+    commands.indexOf(one),
   );
+  const [begin, ...steps] = commands
+    .slice(from, Number(to) + 1)
+    .map((command) => command.replace('openssl rand -hex 32', `echo ${randomBytes(32).toString('hex')}`));
   const run = (command = '') => execFileSync('sh', ['-c', command], { cwd: folder });
   run(begin);
   const first = new Member('a');

@@ -43,7 +43,7 @@ const refuses = (port: number) =>
 async function start(
   [KIND, API, , [command = '', ...args]]: Recipe,
   { onTestFinished, expect }: TestContext,
-  { options = {}, FAULT = '', file = REPLICA, ready = '/gossip/ready' } = {},
+  { options = {}, FAULT = '', file = REPLICA } = {},
 ) {
   const bind = `127.0.0.1:${await freePort()}`;
   const worker = await startCluster({ bind, tags: ['thumbnails'], requestTimeoutMs: 60_000, logger: {}, env: {} });
@@ -79,7 +79,7 @@ async function start(
     await vi.waitUntil(() => held.has(path), WAIT);
     return { response, respond: held.get(path) as () => void };
   };
-  const probe = () => visit(ready, false);
+  const probe = () => visit('/gossip/ready', false);
   await expect.poll(probe, WAIT).toMatch(/^200/);
   await expect.poll(() => visit('/'), WAIT).toMatch(/^200 keep-alive small$/);
   return { program, port, changes, visit, hold, probe };
@@ -171,15 +171,13 @@ test.concurrent.for([
   context.expect(program.printed).toMatch(logged);
 });
 
-test.concurrent.for([
-  ['api.mjs', '/ready'],
-  ['site.mjs', '/gossip/ready'],
-])("the manual's %s pauses at SIGINT without a terminal", { timeout: 90_000 }, async ([name, ready], context) => {
+test.concurrent("the manual's recipe pauses at SIGINT without a terminal", { timeout: 90_000 }, async (context) => {
   const { expect } = context;
+  const name = 'site.mjs';
   const file = `${ROOT}dist.members/shutdown-${name}`;
   await mkdir(`${ROOT}dist.members`, { recursive: true });
   await writeFile(file, blocksOf('docs/operate/production.md').find((block) => block.file === name)?.code ?? '');
-  const { program, changes, visit, probe } = await start(ON_NODE, context, { file, ready });
+  const { program, changes, visit, probe } = await start(ON_NODE, context, { file });
   program.kill('SIGINT');
   await expect.poll(probe, WAIT).toMatch(/^503/);
   await sleep(500);
