@@ -94,7 +94,7 @@ function writeLiteral(out: Uint8Array, at: number, bytes: Uint8Array, from: numb
     out[length++] = ((SHORT_LITERAL_MAX - 1 + sizeBytes) << 2) | LITERAL;
     for (let i = 0; i < sizeBytes; i++) out[length++] = (size >>> (8 * i)) & 0xff;
   }
-  out.set(bytes.subarray(from, to), length);
+  copy(bytes, from, out, length, to - from);
   return length + to - from;
 }
 
@@ -123,8 +123,8 @@ function decompress(bytes: Uint8Array, bytesMax: number): Uint8Array {
   const uint = (size: number): number => {
     if (pos + size > bytes.length) throw refuse('is truncated');
     let value = 0;
-    for (let i = 0; i < size; i++) value += (bytes[pos++] as number) * 2 ** (8 * i);
-    return value;
+    for (let i = 0; i < size; i++) value |= (bytes[pos++] as number) << (8 * i);
+    return value >>> 0;
   };
 
   let declared = 0;
@@ -141,14 +141,14 @@ function decompress(bytes: Uint8Array, bytesMax: number): Uint8Array {
   const out = new Uint8Array(declared);
   let length = 0;
   while (pos < bytes.length) {
-    const tag = uint(1);
+    const tag = bytes[pos++] as number;
     const kind = tag & 3;
     if (kind === LITERAL) {
       const code = tag >> 2;
       const size = (code < SHORT_LITERAL_MAX ? code : uint(code - SHORT_LITERAL_MAX + 1)) + 1;
       if (size > bytes.length - pos) throw refuse('is truncated');
       if (size > declared - length) throw refuse('is longer than it declares');
-      out.set(bytes.subarray(pos, pos + size), length);
+      copy(bytes, pos, out, length, size);
       pos += size;
       length += size;
       continue;
@@ -157,12 +157,17 @@ function decompress(bytes: Uint8Array, bytesMax: number): Uint8Array {
     const offset = kind === COPY_1 ? ((tag >> 5) << 8) | uint(1) : uint(kind === COPY_2 ? 2 : 4);
     if (offset === 0 || offset > length) throw refuse('has a copy with an invalid offset');
     if (size > declared - length) throw refuse('is longer than it declares');
-    if (offset >= size) out.copyWithin(length, length - offset, length - offset + size);
-    else for (let i = 0; i < size; i++) out[length + i] = out[length + i - offset] as number;
+    copy(out, length - offset, out, length, size);
     length += size;
   }
   if (length !== declared) throw refuse('is shorter than it declares');
   return out;
+}
+
+/** For a short run, a loop is faster than a view. It also repeats the bytes of a copy that overlaps its source. */
+function copy(from: Uint8Array, start: number, to: Uint8Array, at: number, size: number): void {
+  if (size > COPY_LENGTH_MAX) to.set(from.subarray(start, start + size), at);
+  else for (let i = 0; i < size; i++) to[at + i] = from[start + i] as number;
 }
 
 function refuse(what: string): GossipError {

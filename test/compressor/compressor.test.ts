@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { assert, describe, expect, test } from 'vitest';
 import { GossipError } from '../../src/base/errors.js';
 import type { Compressor } from '../../src/compressor/compressor.js';
+import { deflate } from '../../src/compressor/deflate.node.js';
 import { snappy } from '../../src/compressor/snappy.js';
 import { compressorContract } from '../support/contract/compressor.js';
 import { compressorKinds } from '../support/contract/kinds.js';
@@ -16,7 +17,11 @@ const outcome = (compressor: Compressor, block: Uint8Array, bytesMax = 100_000):
   }
 };
 
-for (const kind of compressorKinds) {
+const onZlib = compressorKinds
+  .filter(({ name }) => name === 'deflate')
+  .map((kind) => ({ ...kind, name: 'deflate on node:zlib', create: deflate }));
+
+for (const kind of [...compressorKinds, ...onZlib]) {
   compressorContract({ test, assert }, kind);
 
   test(`${kind.name}: fuzzed blocks decompress or throw ERR_COMPRESSED`, () => {

@@ -3,6 +3,8 @@ import { constants, deflateRawSync, inflateRawSync } from 'node:zlib';
 import fc from 'fast-check';
 import { deflateSync } from 'fflate';
 import { expect, test } from 'vitest';
+import { deflate } from '../../src/compressor/deflate.js';
+import { deflate as nodeDeflate } from '../../src/compressor/deflate.node.js';
 import { inflate } from '../../src/compressor/inflate.js';
 import { tries } from '../support/effort.js';
 
@@ -50,6 +52,24 @@ test('agrees with zlib on damaged input that it accepts', () => {
   fc.assert(property, { numRuns: tries(1500) });
 });
 
+test('the compressor of Node.js reads and refuses the same', () => {
+  const [portable, native] = [deflate(), nodeDeflate()];
+  const outcome = ({ decompress }: typeof native, block: Uint8Array) => {
+    try {
+      return Buffer.from(decompress(block, 3000)).toString('hex');
+    } catch (error) {
+      return String(error);
+    }
+  };
+  const property = fc.property(samples(2000), fc.boolean(), fc.nat(), fc.nat(11), (bytes, isNative, at, bit) => {
+    const block = (isNative ? native : portable).compress(bytes);
+    // A bit beyond the byte leaves the block whole.
+    const damaged = block.map((byte, index) => (index === at % block.length ? byte ^ (1 << bit) : byte));
+    return outcome(native, damaged) === outcome(portable, damaged);
+  });
+  fc.assert(property, { numRuns: tries(300) });
+});
+
 test('a stream of many empty blocks is refused', () => {
   // Four empty blocks with the fixed code take five bytes.
   const padded = (count: number) =>
@@ -61,6 +81,7 @@ test('a stream of many empty blocks is refused', () => {
     );
   expect(inflate(padded(16), 100)).toHaveLength(100);
   expect(() => inflate(padded(20), 100)).toThrow(/too many parts/);
+  expect(() => nodeDeflate().decompress(Uint8Array.of(100, 0, 0, 0, ...padded(20)), 100)).toThrow(/too many parts/);
 });
 
 test('a code with too many symbols is refused', () => {
