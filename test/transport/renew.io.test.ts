@@ -3,7 +3,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
 import { DEFAULT_LIMITS } from '../../src/base/limits.js';
 import { resolveLogger } from '../../src/base/logger.js';
-import { httpTransport } from '../../src/transport/http/http.js';
+import { httpTransport } from '../../src/transport/http/http.node.js';
 import { httpListener } from '../../src/transport/http/listener.node.js';
 import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import type { Transport, TransportHost } from '../../src/transport/transport.js';

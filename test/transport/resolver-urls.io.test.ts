@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createCluster, defineRequest } from '../../src/index.js';
+import { readBody } from '../../src/transport/http/body.js';
 import { DirectFetch } from '../../src/transport/http/direct-fetch.node.js';
 import { httpTransport } from '../../src/transport/http/http.node.js';
 import { httpListener } from '../../src/transport/http/listener.node.js';
@@ -98,7 +99,7 @@ test('a proxy that responds early and resets throws nothing', async () => {
   const url = `http://proxy.test:${(proxy.address() as AddressInfo).port}/`;
   for (let n = 0; n < 5; n++) {
     const sent = direct.fetch(url, { method: 'POST', body: new Uint8Array(8_000_000) });
-    await sent.then((response) => response.text()).catch(() => {});
+    await sent.then((response) => readBody(response, 100)).catch(() => {});
   }
   await new Promise((resolve) => setTimeout(resolve, 50));
   expect(uncaught).not.toHaveBeenCalled();

@@ -4,6 +4,7 @@ import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { sourceAddress } from '../../src/transport/address.js';
+import { readBody } from '../../src/transport/http/body.js';
 import { DirectFetch } from '../../src/transport/http/direct-fetch.node.js';
 import { httpTransport } from '../../src/transport/http/http.node.js';
 import { httpListener } from '../../src/transport/http/listener.node.js';
@@ -74,7 +75,7 @@ onLinux('direct requests share a connection, and can be aborted', async () => {
     ['/empty', 0],
     ['/echo', 200_000],
   ] as const) {
-    expect((await (await post(path)).arrayBuffer()).byteLength).toBe(bytes);
+    expect(await readBody(await post(path), bytes)).toHaveLength(bytes);
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
   expect(ports.size).toBe(1);

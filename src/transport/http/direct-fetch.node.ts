@@ -1,13 +1,17 @@
 /**
- * Sends members' plain HTTP requests with `node:http` where the global `fetch` would take another way. It cannot choose
- * its local address or use an earlier answer of DNS, and on Bun and Deno it uses `HTTP_PROXY`, which rarely reaches the
- * addresses of members.
+ * Sends members' requests with `node:http`. Node's `fetch` takes several times as long. That of Bun and Deno is fast, so
+ * they use it unless it would take another way: it cannot choose its local address or use an earlier answer of DNS, and
+ * it uses `HTTP_PROXY`, which rarely reaches the addresses of members.
  */
-import { Agent, type IncomingMessage, request } from 'node:http';
+import { Agent, type IncomingMessage, type RequestOptions, request } from 'node:http';
+import { Agent as TlsAgent, request as tlsRequest } from 'node:https';
+import type { Socket } from 'node:net';
 import process from 'node:process';
 import { isIp, sourceAddress } from '../address.js';
 import type { Lookup } from '../resolver.js';
 import { netLookup, prepareUrls } from '../resolver-urls.js';
+import type { HttpResponse } from './body.js';
+import { toMessage } from './incoming.node.js';
 
 interface Runtime {
   Bun?: { version: string; semver: { satisfies(version: string, range: string): boolean } };
@@ -17,6 +21,8 @@ interface Runtime {
 /** An idle connection is closed after this time, before its server does so. Source: the default of Node's `fetch`. */
 const IDLE_MS = 4000;
 const STATUSES_WITHOUT_BODY = [204, 205, 304];
+/** How a request fails on a connection that the server has closed. */
+const CLOSED_CODES = ['ECONNRESET', 'EPIPE'];
 const ignore = () => {};
 
 /** A `fetch` for bodies that are bytes. It follows no redirect. */
@@ -24,8 +30,10 @@ export class DirectFetch {
   readonly #httpProxy = proxyVariable('HTTP_PROXY');
   readonly #httpsProxy = proxyVariable('HTTPS_PROXY');
   readonly #avoidsProxy = this.#httpProxy !== undefined && !isOldBun();
+  readonly #isNode = !('Bun' in globalThis || 'Deno' in globalThis);
   readonly #names: Lookup | undefined;
   #agent: Agent | undefined;
+  #tlsAgent: Agent | undefined;
   #isClosed = false;
 
   /**
@@ -44,18 +52,31 @@ export class DirectFetch {
     if (this.#names) prepareUrls(this.#names, addresses, /^http:/i, () => !this.#isClosed);
   }
 
-  fetch(url: string, init: RequestInit): Promise<Response> {
-    // With TLS, the global `fetch` has the application's certificates, and a proxy may be the only way to a public URL.
-    if (!url.startsWith('http:')) return fetch(url, init);
-    const host = new URL(url).hostname.replace(/^\[|\]$/g, '');
-    const names = this.#names;
-    if (names && !isIp(host))
-      return this.#request(url, init).catch((error) => {
-        names.failed(host);
-        throw error;
-      });
-    const localAddress = sourceAddress(this.boundHost(), host);
-    return localAddress || this.#avoidsProxy ? this.#request(url, init, localAddress) : fetch(url, init);
+  /** @param mayRepeat - the server ignores a duplicate of this request. */
+  fetch(url: string, init: RequestInit, mayRepeat = false): Promise<HttpResponse> {
+    const { protocol, hostname, port, pathname, search } = new URL(url);
+    const host = hostname.replace(/^\[|\]$/g, '');
+    const isPlain = protocol === 'http:';
+    const names = isPlain && !isIp(host) ? this.#names : undefined;
+    const localAddress = isPlain ? sourceAddress(this.boundHost(), host) : undefined;
+    // With TLS, a proxy may be the only way to a public URL.
+    if (!(this.#isNode || names || localAddress || (isPlain && this.#avoidsProxy))) return fetch(url, init);
+    const options: RequestOptions = {
+      protocol,
+      hostname: host,
+      port: Number(port) || (isPlain ? 80 : 443),
+      path: pathname + search,
+      method: init.method,
+      // Web application firewalls refuse a request without a user agent.
+      headers: { 'user-agent': 'node', ...(init.headers as Record<string, string>) },
+      agent: this.#agentFor(isPlain),
+      localAddress,
+      lookup: names && netLookup(names),
+    };
+    return exchange(options, init, mayRepeat).then(toResponse, (error) => {
+      names?.failed(host);
+      throw error;
+    });
   }
 
   /** What to add to the error of a request that may have gone to a proxy. */
@@ -67,61 +88,72 @@ export class DirectFetch {
   close(): void {
     this.#isClosed = true;
     this.#agent?.destroy();
+    this.#tlsAgent?.destroy();
   }
 
-  async #request(
-    url: string,
-    { method, headers, body, signal }: RequestInit,
-    localAddress?: string,
-  ): Promise<Response> {
-    signal?.throwIfAborted();
-    this.#agent ??= new Agent({ keepAlive: true, timeout: IDLE_MS });
-    const lookup = this.#names && netLookup(this.#names);
-    const options = { method, headers: headers as Record<string, string>, agent: this.#agent, localAddress, lookup };
-    const incoming = await new Promise<IncomingMessage>((resolve, reject) => {
-      const outgoing = request(url, options, resolve).on('error', reject);
-      // Node.js 20 has no listener when a write fails after an early response, such as a proxy's 413.
-      outgoing.once('socket', (socket) => socket.off('error', ignore).on('error', ignore));
-      // A peer that has responded early may never read the rest, and no deadline is left to end the connection.
-      outgoing.once('response', (response) =>
-        response.once('end', () => outgoing.socket?.writableLength && outgoing.destroy()),
-      );
-      const abort = () => {
-        reject(signal?.reason);
-        outgoing.destroy();
-      };
-      signal?.addEventListener('abort', abort);
-      outgoing.once('close', () => signal?.removeEventListener('abort', abort));
-      outgoing.end(body ?? undefined);
-    });
-    return toResponse(incoming);
+  #agentFor(isPlain: boolean): Agent {
+    const options = { keepAlive: true, timeout: IDLE_MS };
+    if (isPlain) this.#agent ??= new Agent(options);
+    else this.#tlsAgent ??= new TlsAgent(options);
+    return (isPlain ? this.#agent : this.#tlsAgent) as Agent;
   }
 }
 
-function toResponse(incoming: IncomingMessage): Response {
+/** Sends a request, and resolves when its response begins. */
+function exchange(options: RequestOptions, init: RequestInit, mayRepeat: boolean): Promise<IncomingMessage> {
+  const { body, signal } = init;
+  return new Promise((resolve, reject) => {
+    signal?.throwIfAborted();
+    const outgoing = (options.protocol === 'http:' ? request : tlsRequest)(options);
+    let isWaiting = true;
+    outgoing.on('socket', (socket) => outgoing.reusedSocket || watch(socket));
+    outgoing.on('response', (incoming) => {
+      isWaiting = false;
+      // A peer that has responded early may never read the rest, and no deadline is left to end the connection.
+      incoming.on('error', ignore).on('end', () => outgoing.socket?.writableLength && outgoing.destroy());
+      resolve(incoming);
+    });
+    // Without a listener, status 101 ends the request with neither a response nor an error.
+    outgoing.on('upgrade', (incoming, socket) => {
+      socket.destroy();
+      resolve(incoming);
+    });
+    outgoing.on('error', (error: NodeJS.ErrnoException) => {
+      if (!isWaiting) return;
+      isWaiting = false;
+      if (!(mayRepeat && outgoing.reusedSocket && CLOSED_CODES.includes(error.code ?? ''))) return reject(error);
+      // Each repeat uses up a kept connection. The first error stands, because that request may have arrived.
+      exchange(options, init, mayRepeat).then(resolve, () => reject(error));
+    });
+    const abort = () => {
+      reject(signal?.reason);
+      outgoing.destroy();
+    };
+    signal?.addEventListener('abort', abort);
+    outgoing.on('close', () => signal?.removeEventListener('abort', abort));
+    outgoing.end(body ?? undefined);
+  });
+}
+
+function watch(socket: Socket): void {
+  // Node.js 20 has no listener when a write fails after an early response, such as a proxy's 413.
+  socket.off('error', ignore).on('error', ignore);
+  // The agent would hand out a connection that the server has ended, until our side has ended too.
+  socket.off('end', destroy).on('end', destroy);
+}
+
+function destroy(this: Socket): void {
+  this.destroy();
+}
+
+function toResponse(incoming: IncomingMessage): HttpResponse {
   const { statusCode: status = 0 } = incoming;
-  const headers = Object.entries(incoming.headers).map(([name, value]): [string, string] => [name, String(value)]);
-  incoming.on('error', ignore);
-  if (STATUSES_WITHOUT_BODY.includes(status)) {
-    // The parser waits for the body of a 205, which may never end.
-    if (status === 205) incoming.destroy();
-    else incoming.resume();
-    return new Response(null, { status, headers });
-  }
-  const chunks = incoming[Symbol.asyncIterator]();
-  const pull = async (controller: ReadableStreamDefaultController) => {
-    const { done, value } = await chunks.next();
-    if (done) controller.close();
-    else controller.enqueue(value);
-  };
-  try {
-    const body = new ReadableStream({ pull, cancel: () => void incoming.destroy() }, { highWaterMark: 0 });
-    return new Response(body, { status, headers });
-  } catch (error) {
-    // A status above 599.
-    incoming.destroy();
-    throw error;
-  }
+  const { headers, body } = toMessage(incoming);
+  if (!STATUSES_WITHOUT_BODY.includes(status)) return { status, headers, body };
+  // The parser waits for the body of a 205, which may never end.
+  if (status === 205) incoming.destroy();
+  else incoming.resume();
+  return { status, headers, body: null };
 }
 
 /** The variable that makes the `fetch` of Bun or Deno use a proxy, if it is set. Node's does so only on request. */

@@ -1,6 +1,6 @@
 /** The implementations that need `node:` modules; Node, Deno and Bun have them. */
 import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
-import { httpTransport } from '../../../src/transport/http/http.js';
+import { httpTransport } from '../../../src/transport/http/http.node.js';
 import { httpListener } from '../../../src/transport/http/listener.node.js';
 import { socketTransport } from '../../../src/transport/socket/socket.node.js';
 import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';

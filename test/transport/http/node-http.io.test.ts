@@ -1,0 +1,109 @@
+/** The HTTP transport on `node:http`: kept connections, TLS, and unusual responses. */
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer, type RequestListener } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { isCut } from '../../../src/base/cut.js';
+import type { HttpListenFunction } from '../../../src/transport/http/http.js';
+import { httpTransport } from '../../../src/transport/http/http.node.js';
+import { httpListener } from '../../../src/transport/http/listener.node.js';
+import { createFakeHost } from '../../support/contract/fake-host.js';
+
+const SEND = { reliable: true, connection: 'shared' } as const;
+const FRAME = new Uint8Array(8);
+const bind = '127.0.0.1:0';
+
+afterEach(() => void vi.unstubAllGlobals());
+
+async function member(listen: HttpListenFunction = httpListener({ bind })) {
+  const transport = httpTransport({ listen });
+  const host = createFakeHost({ frameBytesMax: 100_000 });
+  onTestFinished(() => transport.close());
+  return { transport, host, address: await transport.start(host) };
+}
+
+async function serve(listener: RequestListener) {
+  const server = createServer(listener).listen(0, '127.0.0.1');
+  onTestFinished(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  return { server, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/` };
+}
+
+/** A member that has an idle connection to a server. */
+async function connected() {
+  const paths: unknown[] = [];
+  const { server, url } = await serve((request, response) => {
+    paths.push(request.url);
+    request.resume().on('end', () => response.writeHead(204).end());
+  });
+  const { transport } = await member();
+  await transport.send(url, FRAME, SEND);
+  await new Promise(setImmediate);
+  return { server, url, transport, paths };
+}
+
+test('a send uses no fetch, Request or Response', async () => {
+  const [a, b] = [await member(), await member()];
+  for (const name of ['fetch', 'Request', 'Response', 'ReadableStream']) vi.stubGlobal(name, undefined);
+  await a.transport.send(b.address, FRAME, SEND);
+  expect(b.host.received).toHaveLength(1);
+});
+
+test('a wrapped handler gets a standard Request', async () => {
+  const seen: unknown[] = [];
+  const b = await member((handler, context) =>
+    httpListener({ bind })((request) => {
+      seen.push(request);
+      return handler(request);
+    }, context),
+  );
+  await (await member()).transport.send(b.address, FRAME, SEND);
+  expect(seen).toEqual([expect.any(Request)]);
+  expect(b.host.received).toHaveLength(1);
+});
+
+test.each([8, 20_000])('%i bytes survive a connection that has just closed', async (bytes) => {
+  const { server, url, transport, paths } = await connected();
+  server.closeAllConnections();
+  await transport.send(url, new Uint8Array(bytes), SEND);
+  expect(paths).toHaveLength(2);
+});
+
+test('a frame for a Go peer is never repeated', async () => {
+  const { server, url, transport, paths } = await connected();
+  server.closeAllConnections();
+  await expect(transport.send(url, FRAME, { ...SEND, connection: 'single' })).rejects.toSatisfy(isCut);
+  expect(paths).toHaveLength(1);
+});
+
+test('a refused repeat does not prove that nothing arrived', async () => {
+  const { server, url, transport } = await connected();
+  server.close().closeAllConnections();
+  await expect(transport.send(url, FRAME, SEND)).rejects.toSatisfy(isCut);
+  await expect(transport.send(url, FRAME, SEND)).rejects.toMatchObject({ isNotRun: true });
+});
+
+test.each<[string, RequestListener, object]>([
+  ['a redirect', (_, out) => out.writeHead(307, { location: '/' }).end(), { message: expect.stringContaining('307') }],
+  [
+    'an upgrade',
+    (_, out) => out.writeHead(101, { connection: 'upgrade', upgrade: 'other' }).end(),
+    { message: expect.stringContaining('101') },
+  ],
+  ['an endless body', (_, out) => out.write(new Uint8Array(200_000)), { code: 'ERR_TOO_LARGE' }],
+  ['half a body', (_, out) => out.write(FRAME, () => out.destroy()), { code: 'ERR_UNREACHABLE' }],
+])('%s fails the request and ends its connection', async (_, listener, error) => {
+  const { server, url } = await serve(listener);
+  const closed = new Promise((resolve) => server.once('connection', (socket) => socket.once('close', resolve)));
+  const { transport } = await member();
+  await expect(transport.request(url, FRAME, { timeoutMs: 60_000 })).rejects.toMatchObject(error);
+  await closed;
+});
+
+test('a certificate that nobody has signed is refused', async () => {
+  const fixture = (name: string) => readFileSync(new URL(`../../support/fixtures/${name}`, import.meta.url), 'utf8');
+  const b = await member(httpListener({ bind, tls: { key: fixture('test-key.pem'), cert: fixture('test-cert.pem') } }));
+  await expect((await member()).transport.send(b.address, FRAME, SEND)).rejects.toThrow(/self.signed/);
+  expect(b.host.received).toEqual([]);
+});
