@@ -47,6 +47,8 @@ export abstract class Machine {
   /** The members that the machine knows, itself included. */
   abstract readonly members: {
     readonly self: KnownMember;
+    /** Increases with every change that the application can see in a row, or in the set of rows. */
+    readonly edits: number;
     get(id: MemberId): KnownMember | undefined;
     all(): IterableIterator<KnownMember>;
     /** Records that a fresh packet, which cannot be a replay, arrived from a member. */

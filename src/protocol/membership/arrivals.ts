@@ -32,6 +32,8 @@ interface Arrival {
 export class Arrivals {
   /** Called when a hidden member has sent a message or request to this one alone. */
   onContact: ((id: MemberId) => void) | undefined;
+  /** Increases when a member is hidden or appears. */
+  edits = 0;
   readonly #hidden = new Map<MemberId, Arrival>();
   #bytes = 0;
   #bytesMax = BYTES_MAX;
@@ -64,6 +66,7 @@ export class Arrivals {
     if (this.#hidden.has(id)) return;
     const arrival: Arrival = { former, effects: [], bytes: 0, listeners: [] };
     this.#hidden.set(id, arrival);
+    this.edits++;
     const countDown = (steps: number) => {
       if (this.#hidden.get(id) !== arrival) return;
       if (steps === 0) this.show(id);
@@ -77,6 +80,7 @@ export class Arrivals {
     const arrival = this.#hidden.get(id);
     if (!arrival) return;
     this.#hidden.delete(id);
+    this.edits++;
     this.#bytes -= arrival.bytes;
     for (const effect of arrival.effects) this.context.emit(effect);
     for (const listener of arrival.listeners) listener();

@@ -1,7 +1,8 @@
 /** Member snapshots and their events, including rows that change again before an event is emitted. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { MemberView } from '../../../src/cluster/peers/member-view.js';
-import type { Member } from '../../../src/index.js';
+import { defineRequest, type Member } from '../../../src/index.js';
+import { Machine } from '../../../src/protocol/machine.js';
 import { MemberRow } from '../../../src/protocol/membership/row.js';
 import { pair, settled } from '../../support/cluster-harness.js';
 import { recordOf } from '../../support/fake-context.js';
@@ -40,8 +41,8 @@ test.each([
 test('a list keeps its identity until a member changes', () => {
   const view = new MemberView();
   const rows = [row('alive'), row('suspect')] as [MemberRow, MemberRow];
-  let inputs = 0;
-  const list = (state?: string) => view.list(rows, ++inputs, state);
+  let edits = 0;
+  const list = (state?: string) => view.list(rows, ++edits, 0, state);
   const [all, alive, dead] = [list(), list('alive'), list('dead')];
   expect([all.length, alive.length, dead.length]).toEqual([2, 1, 0]);
   expect([list(), list('alive'), list('dead')].map((one, at) => one === [all, alive, dead][at])).toEqual([
@@ -71,13 +72,60 @@ test.each([
   expect(a.members()).toBe(a.members());
 });
 
-test("rows are cached until the core's next input", () => {
+test('members() after a request reads no row', async () => {
+  const [h, a, b] = await pair({ metadata: { zone: 'z' } });
+  const echo = defineRequest<number, number>('echo');
+  b.handle(echo, ({ data }) => data);
+  const before = a.members();
+  await h.within(a.request(b.id, echo, 1), 1000);
+  const member = vi.spyOn(MemberView.prototype, 'member');
+  onTestFinished(() => member.mockRestore());
+  expect(a.members()).toBe(before);
+  expect(member).not.toHaveBeenCalled();
+});
+
+test('modified bytes in listed metadata are restored', () => {
   const view = new MemberView();
-  const rows = [row('alive')];
-  const before = view.list(rows, 1);
-  rows.push(row('alive'));
-  expect(view.list(rows, 1)).toBe(before);
-  expect(view.list(rows, 2)).toHaveLength(2);
+  const rows = [new MemberRow(recordOf(1, { metadata: { key: Uint8Array.of(1) }, metadataBytes: 9 }), 0)];
+  const key = (inputs: number) => view.list(rows, 0, inputs)[0]?.metadata.key as Uint8Array;
+  key(1).fill(0);
+  expect(key(2)).toEqual(Uint8Array.of(1));
+});
+
+test('every visible change of a table counts as an edit', async () => {
+  const { handle } = Machine.prototype;
+  const look = ({ members, arrivals }: Machine) => ({
+    edits: members.edits + arrivals.edits,
+    list: JSON.stringify(new MemberView().list(arrivals.allVisible(members.all()), 0, 0)),
+  });
+  const changes = { all: 0, uncounted: 0 };
+  const spy = vi.spyOn(Machine.prototype, 'handle').mockImplementation(function (this: Machine, ...input) {
+    const before = look(this);
+    const effects = handle.apply(this, input);
+    const after = look(this);
+    if (after.list !== before.list) changes[after.edits === before.edits ? 'uncounted' : 'all']++;
+    return effects;
+  });
+  onTestFinished(() => spy.mockRestore());
+  const [h, a, b] = await pair();
+  const leaf = await h.leafAt(a);
+  const large = await h.member({ metadata: { text: 'x'.repeat(3000) } });
+  const steps = [
+    () => large.join(b.address),
+    () => b.setMetadata({ load: 1 }),
+    () => leaf.setMetadata({ name: 'n' }),
+    () => leaf.reconnect(),
+    () => large.leave(),
+    () => leaf.forget(large.id),
+    () => a.forget(large.id),
+    () => b.close(),
+  ];
+  for (const step of steps) {
+    await h.within(Promise.resolve(step()), 5000);
+    await h.clock.advance(3000);
+  }
+  expect(changes.all).toBeGreaterThan(20);
+  expect(changes.uncounted).toBe(0);
 });
 
 test('one change event follows each batch of events, and closing', async () => {
