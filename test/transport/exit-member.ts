@@ -3,7 +3,7 @@
  * then end by itself. Prints one line; the HTTPS part trusts the test's certificate through NODE_EXTRA_CA_CERTS.
  */
 import { readFileSync } from 'node:fs';
-import { httpTransport } from '../../src/transport/http/http.js';
+import { httpTransport } from '../../src/transport/http/http.node.js';
 import { httpListener } from '../../src/transport/http/listener.node.js';
 import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import type { Transport } from '../../src/transport/transport.js';

@@ -7,7 +7,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { assert, test } from 'vitest';
-import { httpTransport } from '../../src/transport/http/http.js';
+import { httpTransport } from '../../src/transport/http/http.node.js';
 import { httpListener } from '../../src/transport/http/listener.node.js';
 import { socketTransport } from '../../src/transport/socket/socket.node.js';
 import type { Transport } from '../../src/transport/transport.js';

@@ -4,7 +4,7 @@ import { connect } from 'node:net';
 import { Duplex } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
-import { httpTransport } from '../../src/transport/http/http.js';
+import { httpTransport } from '../../src/transport/http/http.node.js';
 import { httpListener } from '../../src/transport/http/listener.node.js';
 import type { DialFunction } from '../../src/transport/socket/dial.node.js';
 import type { Transport } from '../../src/transport/transport.js';
