@@ -37,7 +37,6 @@ interface Lifetime {
 interface Watcher extends Lifetime {
   /** Handlers run in the order of these numbers. */
   readonly number: number;
-  readonly what: Watched;
   readonly kind: Kind | undefined;
   readonly handler: (change: StoreChange, bytes: number) => unknown;
   stop(): void;
@@ -45,8 +44,10 @@ interface Watcher extends Lifetime {
 
 export class Watchers {
   readonly #watchers = new Set<Watcher>();
-  /** The same by key, because a gateway has one for each browser. Those of prefixes are under `undefined`. */
-  readonly #byKey = new Map<string | undefined, Set<Watcher>>();
+  /** The same by key, because a gateway has one for each browser. */
+  readonly #byKey = new Map<string, Set<Watcher>>();
+  /** Those of prefixes, by the length of the prefix. A change needs one look-up for each length. */
+  readonly #byPrefix = new Map<number, Map<string, Set<Watcher>>>();
   #added = 0;
   /** The latest hot reload. Watchers with a number below `added` are older. */
   #reload: { readonly added: number; isCurrent(): boolean } | undefined;
@@ -71,18 +72,22 @@ export class Watchers {
     if (this.#closed) throw closed();
     if (typeof what !== 'string') checkKind('prefix', readOptions(what, { prefix: 'text' }).prefix, 'text');
     const { signal } = lifetime;
-    const key = typeof what === 'string' ? what : undefined;
-    const same = this.#byKey.get(key) ?? new Set();
+    const isKey = typeof what === 'string';
+    const key = isKey ? what : what.prefix;
+    const index = isKey ? this.#byKey : (this.#byPrefix.get(key.length) ?? new Map<string, Set<Watcher>>());
+    const same = index.get(key) ?? new Set();
     const stop = () => {
-      this.#watchers.delete(watcher);
-      if (same.delete(watcher) && same.size === 0) this.#byKey.delete(key);
+      if (!this.#watchers.delete(watcher)) return;
+      same.delete(watcher);
+      if (same.size === 0) index.delete(key);
+      if (!isKey && index.size === 0) this.#byPrefix.delete(key.length);
       signal?.removeEventListener('abort', stop);
     };
-    const copy = typeof what === 'string' ? what : { prefix: what.prefix };
-    const watcher: Watcher = { number: this.#added++, what: copy, kind, handler, stop, ...lifetime };
+    const watcher: Watcher = { number: this.#added++, kind, handler, stop, ...lifetime };
     if (signal?.aborted) return stop;
     this.#watchers.add(watcher);
-    this.#byKey.set(key, same.add(watcher));
+    index.set(key, same.add(watcher));
+    if (!isKey) this.#byPrefix.set(key.length, index);
     signal?.addEventListener('abort', stop);
     this.#replaceOlder(watcher, same);
     // For a gateway's shared state, which knows only this function.
@@ -100,11 +105,11 @@ export class Watchers {
   }
 
   /** Other code may not run again, so its watcher stays until it watches the same keys once more. */
-  #replaceOlder({ what, kind, caller }: Watcher, candidates: Iterable<Watcher>): void {
+  #replaceOlder({ kind, caller }: Watcher, same: Iterable<Watcher>): void {
     if (!caller || !this.#reload?.isCurrent()) return;
-    for (const one of candidates) {
+    for (const one of same) {
       if (one.number >= this.#reload.added) return;
-      if (one.kind === kind && JSON.stringify(one.what) === JSON.stringify(what)) removeIfFrom(caller, one);
+      if (one.kind === kind) removeIfFrom(caller, one);
     }
   }
 
@@ -118,12 +123,13 @@ export class Watchers {
       value,
       local,
     });
-    const candidates = [...(this.#byKey.get(key) ?? []), ...(this.#byKey.get(undefined) ?? [])];
+    const candidates = [...(this.#byKey.get(key) ?? [])];
+    for (const [length, index] of this.#byPrefix)
+      for (const one of index.get(key.slice(0, length)) ?? []) candidates.push(one);
     for (const one of candidates.sort((a, b) => a.number - b.number)) {
       // An earlier handler may have removed it.
       if (!this.#watchers.has(one)) continue;
       if (one.kind !== undefined && one.kind !== kind) continue;
-      if (typeof one.what !== 'string' && !key.startsWith(one.what.prefix)) continue;
       try {
         // Only our own watchers, those of iterators and gateways, have `onClosed`.
         const result = one.onClosed ? one.handler(change, bytes) : this.run(() => one.handler(change, bytes));

@@ -1,5 +1,5 @@
 /** How a store finds the watchers of a change. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { Change } from '../../../src/modules/store/machine.js';
 import { Watchers } from '../../../src/modules/store/watch.js';
 
@@ -23,4 +23,31 @@ test('stopping twice leaves a later watcher of the key', () => {
   stop();
   watchers.notify(change);
   expect(calls).toBe(1);
+});
+
+test('a change does not look at other prefixes', () => {
+  const watchers = new Watchers(() => {});
+  let calls = 0;
+  for (let i = 0; i < 1000; i++) watchers.add({ prefix: `room/${i}/` }, undefined, () => calls++);
+  const looks = [vi.spyOn(Map.prototype, 'get'), vi.spyOn(Set.prototype, 'has')];
+  watchers.notify({ ...change, key: 'room/77/name' });
+  const counts = looks.map(({ mock }) => mock.calls.length);
+  for (const look of looks) look.mockRestore();
+  expect(calls).toBe(1);
+  expect(Math.max(...counts)).toBeLessThan(10);
+});
+
+test('stopping a prefix leaves others of its length', () => {
+  const watchers = new Watchers(() => {});
+  const calls: string[] = [];
+  const add = (prefix: string) => watchers.add({ prefix }, undefined, () => calls.push(prefix));
+  const stop = add('a');
+  stop();
+  add('a');
+  add('b')();
+  add('ab');
+  add('abc');
+  stop();
+  watchers.notify(change);
+  expect(calls).toEqual(['a', 'ab']);
 });
