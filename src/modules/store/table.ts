@@ -7,6 +7,7 @@ import { ReadOnly } from '../../base/read-only.js';
 import { compareEntries, type Entry, endOf, expiredEntry, idOf, isLive, type Kind, PARTS } from './entry.js';
 import { Expiring } from './expiring.js';
 import { Retained } from './retained.js';
+import { SortedStrings } from './sorted-strings.js';
 
 /** The result of a merge. */
 export type Merged =
@@ -21,6 +22,10 @@ export class Table {
   readonly #entries = new Map<string, Entry>();
   /** By kind and key, then by field. Registers are only in `#entries`. */
   readonly #keys = new Map<string, Map<string, Entry[]>>();
+  /** The ids of the registers that have a value, even an expired one. The first listing by prefix builds it. */
+  #sorted: SortedStrings | undefined;
+  /** How many fields have a value, for the members of `#keys` that have been counted. */
+  readonly #counts = new WeakMap<object, number>();
   readonly #parts: (Set<string> | undefined)[] = new Array(PARTS).fill(undefined);
   readonly #expiring = new Expiring();
   /**
@@ -139,18 +144,42 @@ export class Table {
 
   /** The fields of a key, with those whose values were removed. */
   fields(kind: Kind, key: string): Iterable<string> {
-    if (!isKey(key)) return [];
-    if (kind === 'register') return [''];
-    return this.#keys.get(`${kind}\0${key}`)?.keys() ?? [];
+    if (kind === 'register') return isKey(key) ? [''] : [];
+    return this.#fieldsOf(kind, key)?.keys() ?? [];
   }
 
-  /** The keys of a kind, with those whose values were removed. */
-  *keys(kind: Kind): Iterable<string> {
-    if (kind === 'register') {
-      for (const entry of this.#entries.values()) if (entry.kind === kind) yield entry.key;
-    } else {
-      for (const name of this.#keys.keys()) if (name.startsWith(`${kind}\0`)) yield name.slice(kind.length + 1);
-    }
+  /** The fields of a set or map that readers see. */
+  liveFields(kind: Kind, key: string, nowMs: number): string[] {
+    const live: string[] = [];
+    for (const [field, entries] of this.#fieldsOf(kind, key) ?? [])
+      if (entries.some((entry) => isLive(entry, nowMs))) live.push(field);
+    return live;
+  }
+
+  /** Their number. Only the first call for a key counts them. */
+  countLive(kind: Kind, key: string, nowMs: number): number {
+    const fields = this.#fieldsOf(kind, key);
+    if (!fields) return 0;
+    const known = this.#counts.get(fields);
+    if (known !== undefined) return known;
+    const { length } = this.liveFields(kind, key, nowMs);
+    // No call gives a field a TTL, but a message or a snapshot can. The number then changes without a write.
+    if (![...fields.values()].some((entries) => entries.some(hasTtl))) this.#counts.set(fields, length);
+    return length;
+  }
+
+  #fieldsOf(kind: Kind, key: string): Map<string, Entry[]> | undefined {
+    return isKey(key) ? this.#keys.get(`${kind}\0${key}`) : undefined;
+  }
+
+  /** The registers that readers see. With a prefix, they are sorted by key. */
+  liveRegisters(prefix: string | undefined, nowMs: number): Entry[] {
+    if (prefix === undefined) return [...this.all()].filter((entry) => isListed(entry) && isLive(entry, nowMs));
+    this.#sorted ??= new SortedStrings([...this.#entries.keys()].filter((id) => isListed(this.get(id))));
+    return this.#sorted
+      .withPrefix(idOf({ kind: 'register', key: prefix, field: '', writer: '' }))
+      .map((id) => this.get(id) as Entry)
+      .filter((entry) => isLive(entry, nowMs));
   }
 
   /** The value that readers see: the latest of concurrent writes, or the sum of a counter. */
@@ -261,6 +290,7 @@ export class Table {
     this.#retained.delete(entry);
     this.#sum(entry, -1);
     if (entry.kind !== 'register') this.#index(entry, undefined);
+    else if (isListed(entry)) this.#sorted?.delete(entry.id);
   }
 
   #put(entry: Entry, held: Entry | undefined, nowMs: number): void {
@@ -277,6 +307,8 @@ export class Table {
     this.#time(entry, nowMs);
     if (entry.value === undefined) this.#endsFrom = Math.min(this.#endsFrom, endOf(entry));
     if (entry.kind !== 'register') this.#index(entry, entry);
+    else if (isListed(entry) && !isListed(held)) this.#sorted?.add(entry.id);
+    else if (isListed(held) && !isListed(entry)) this.#sorted?.delete(entry.id);
   }
 
   /** Notes that an entry has expired, or when it will expire. */
@@ -302,8 +334,13 @@ export class Table {
   #index({ kind, key, field, id }: Entry, now: Entry | undefined): void {
     const name = `${kind}\0${key}`;
     const fields = this.#keys.get(name) ?? new Map<string, Entry[]>();
+    const before = fields.get(field) ?? [];
     // Not `push`, which allocates spare capacity for 16 more.
-    const entries = (fields.get(field) ?? []).filter((one) => one.id !== id).concat(now ?? []);
+    const entries = before.filter((one) => one.id !== id).concat(now ?? []);
+    const count = this.#counts.get(fields);
+    if (now && hasTtl(now)) this.#counts.delete(fields);
+    else if (count !== undefined)
+      this.#counts.set(fields, count + Number(entries.some(hasValue)) - Number(before.some(hasValue)));
     if (entries.length > 0) fields.set(field, entries);
     else fields.delete(field);
     if (fields.size > 0) this.#keys.set(name, fields);
@@ -318,6 +355,19 @@ export class Table {
     this.root[0] = (this.root[0] ^ low) >>> 0;
     this.root[1] = (this.root[1] ^ high) >>> 0;
   }
+}
+
+function hasValue({ value }: Entry): boolean {
+  return value !== undefined;
+}
+
+function hasTtl(entry: Entry): boolean {
+  return hasValue(entry) && entry.expiresAtMs !== 0;
+}
+
+/** Whether an entry belongs in the sorted index. */
+function isListed(entry: Entry | undefined): boolean {
+  return entry?.kind === 'register' && hasValue(entry);
 }
 
 /** Without this check, reading `undefined` or `['a']` would find the keys `"undefined"` and `"a"`. */

@@ -217,12 +217,9 @@ describe('against a model', () => {
           const { puts, removed } = model[i] as (typeof model)[0];
           const ought = new Set([...puts].filter(([number]) => !removed.has(number)).map(([, place]) => place));
           const is = new Set<string>();
-          for (const kind of ['set', 'map'] as const) {
-            for (const one of table.keys(kind)) {
-              for (const each of table.fields(kind, one)) {
-                if (table.visible(kind, one, each, nowMs) !== undefined) is.add(`${kind} ${one} ${each}`);
-              }
-            }
+          for (const { kind, key: one, field: each } of table.all()) {
+            if (kind !== 'set' && kind !== 'map') continue;
+            if (table.visible(kind, one, each, nowMs) !== undefined) is.add(`${kind} ${one} ${each}`);
           }
           expect(is).toEqual(ought);
         }

@@ -483,16 +483,12 @@ export class World {
   /** What there is to see at a replica. */
   visible(place: Place): string {
     const replica = place.replica as Replica;
-    const seen: string[] = [];
-    for (const kind of ['register', 'set', 'map', 'counter'] as const) {
-      for (const key of replica.table.keys(kind)) {
-        for (const field of replica.table.fields(kind, key)) {
-          const value = replica.table.visible(kind, key, field, this.clock(place));
-          if (value !== undefined) seen.push(`${kind} ${key} ${field} ${String(value)}`);
-        }
-      }
+    const seen = new Set<string>();
+    for (const { kind, key, field } of replica.table.all()) {
+      const value = replica.table.visible(kind, key, field, this.clock(place));
+      if (value !== undefined) seen.add(`${kind} ${key} ${field} ${String(value)}`);
     }
-    return seen.sort().join('\n');
+    return [...seen].sort().join('\n');
   }
 
   /** Checks convergence: all replicas are equal, and everything that had to survive is present. */
