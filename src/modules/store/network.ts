@@ -92,6 +92,7 @@ export class Network {
     if (what === 'pull' && response) this.handover?.pulled(from.id, message as PullMessage, response as PullResponse);
     if (what === 'compare' && response) {
       this.download?.requested(from.id);
+      if (!(response as CompareResponse).p) this.handover?.matched(from.id);
       const leaves = this.store.life.isClosing || this.store.cluster.status === 'leaving';
       const loading = this.download?.isComplete === false && { l: 1, y: from.via ? [] : this.download.syncedWith };
       return { ...response, ...loading, ...(leaves && { z: 1 }) };

@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Cluster } from '../../../src/index.js';
 import { Download } from '../../../src/modules/store/download.js';
+import { StoreHandover } from '../../../src/modules/store/handover.js';
 import { createStore, type Store, type StoreOptions } from '../../../src/modules/store/store.js';
 import { createTestCluster } from '../../../src/testing/index.js';
 
@@ -128,6 +129,24 @@ test('a handover includes updates behind pages of refused entries', async () => 
   for (const key of keys) await stores[0].set(key, 'new');
   expect(await resolvesWithin(500, first.leave())).toBe(true);
   expect(keys.filter((key) => stores[1].get(key) !== 'new')).toEqual([]);
+});
+
+test('close() waits when one of several requests is complete', async () => {
+  const { cluster, stores } = await replicas(1);
+  const [source] = stores;
+  for (let i = 0; i < 300; i++) void source.set(`k${i}`, 'x'.repeat(10_000));
+  await vi.advanceTimersByTimeAsync(1000);
+  let closed: Promise<void> | undefined;
+  const { pulled } = StoreHandover.prototype;
+  const spy = vi.spyOn(StoreHandover.prototype, 'pulled');
+  onTestFinished(() => spy.mockRestore());
+  spy.mockImplementation(function (this: StoreHandover, member, request, response) {
+    pulled.call(this, member, request, response);
+    if (response.d === request.p.length) closed ??= source.close();
+  });
+  const store = await createStore(await cluster.add());
+  await vi.advanceTimersByTimeAsync(3000);
+  expect([await resolvesWithin(100, closed as Promise<void>), store.keys().length]).toEqual([true, 300]);
 });
 
 test('a download skips a value that is too large', async () => {

@@ -16,6 +16,7 @@ async function world(write: boolean, limits: GatewayOptions['limits'] = {}) {
   const expose = [{ leaves: true as const }, { store: 'default', write }];
   const gateway = await createGateway(member, { url: URL, authorize: () => ({ limits }), expose });
   const logger = recorder();
+  const links: SlowLink[] = [];
 
   /** Opens a page, offline. */
   async function load(options: StoreOptions = {}) {
@@ -38,12 +39,13 @@ async function world(write: boolean, limits: GatewayOptions['limits'] = {}) {
 
   async function slowLeaf(bytesPerS: number) {
     const link = new SlowLink(h.clock, bytesPerS);
+    links.push(link);
     const transport = webSocketTransport({ gateways: [URL], WebSocket: link.client((one) => gateway.accept(one)) });
     const leaf = await h.leaf(new Map([[URL, gateway]]), { transport, preset: 'wan' });
     await h.within(leaf.join(), 5000);
     return leaf;
   }
-  return { h, member, logger, load, tab, slowLeaf };
+  return { h, member, logger, load, tab, slowLeaf, links };
 }
 
 function disk(saved: StoredChange[] = []) {
@@ -177,6 +179,28 @@ describe('a store at 48 kbit/s', () => {
     const store = await createStore(await slowLeaf(6000));
     await h.within(store.whenReady(), 60_000);
     expect([store.keys().length, store.stats().comparisonsFailed ?? 0]).toEqual([30, 0]);
+  });
+
+  async function dropTo(bytesPerS: number) {
+    const { h, member, slowLeaf, links } = await world(false, { queueBytesMax: 300_000 });
+    const server = await createStore(member);
+    for (let n = 0; n < 110; n++) await server.set(`page/${n}`, VALUE);
+    const store = await createStore(await slowLeaf(10_000_000));
+    const [link] = links as [SlowLink];
+    store.watch({ prefix: '' }, () => {
+      if ((store.stats().cells as number) > 40) link.bytesPerS = bytesPerS;
+    });
+    await h.within(store.whenReady(), 400_000);
+    return { keys: store.keys().length, connections: link.connections };
+  }
+
+  // With that much queued, a connection needs 52 kbit/s, so this leaf reconnects.
+  test('finishes after a drop with pages in flight', async () => {
+    expect((await dropTo(6000)).keys).toBe(110);
+  });
+
+  test('stays connected if the drop ends at 128 kbit/s', async () => {
+    expect(await dropTo(16_000)).toEqual({ keys: 110, connections: 1 });
   });
 
   test('uploads what an earlier page has saved', async () => {
