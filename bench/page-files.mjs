@@ -20,7 +20,7 @@ function page(figures) {
     capacity(figures),
     members(figures),
     '## How the figures are taken',
-    '`npm run bench -- --save` generates this page. [bench/README.md](../bench/README.md) describes each method, and `bench/figures.json` has every run. The speed of a virtual machine varies from second to second, so the page gives ratios of systems that run side by side or in turns, and no rates. Idle costs, the load of one user and the simulation are measured once.',
+    '`npm run bench -- --save` generates this page. In the repository, `bench/README.md` describes each method, and `bench/figures.json` has every run. The speed of a virtual machine varies from second to second, so the page gives ratios of systems that run side by side or in turns, and no rates. Idle costs, the load of one user and the simulation are measured once.',
     `All libraries use their default options, except that Centrifuge batches cursors for 10 ms. Versions: ${others.map(({ name, version }) => `${name} ${version}`).join(', ')}.`,
   );
 }
