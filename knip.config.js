@@ -16,7 +16,7 @@ export default {
     'test/system/types/consumer/app.ts',
     'test/system/field/member.ts',
     'test/system/interop/leaf-member.ts',
-    'tools/{lint,release,smoke,wine/main}.mjs',
+    'tools/{declarations,lint,release,smoke,wine/main}.mjs',
     'tools/complete-file.ts',
     'tools/sim/main.ts',
     'test/system/runtime/{members-{bun,deno,workerd},gateway-workerd,client-{program,workerd},{calls,cipher,context,proxy,server,test-cluster,udp}-program}.ts',

@@ -62,7 +62,9 @@ function read(path: string): Source {
  */
 function refused(inFile: RegExp, allowed: (one: Import, from: Source) => boolean): string[] {
   const passes = (one: Import, from: Source) =>
-    (one.target.startsWith('src/base/') && existsSync(one.target) && !one.target.endsWith('.node.ts')) ||
+    (one.target.startsWith('src/base/') &&
+      existsSync(one.target) &&
+      (!one.target.endsWith('.node.ts') || from.path.endsWith('.node.ts'))) ||
     allowed(one, from);
   return [...house.values()]
     .filter(({ path }) => inFile.test(path))
@@ -289,7 +291,7 @@ describe('further rules for imports', () => {
   });
 
   test('base/ imports no library, and the dashboard only the admin module', () => {
-    expect(refused(/^src\/(base|subscriptions)\//, ({ own }) => own)).toEqual([]);
+    expect(refused(/^src\/(base|subscriptions)\//, ({ own, target }) => own || target.startsWith('node:'))).toEqual([]);
     const allowed = ({ target }: Import) => !IN_MODULE.test(target) || target.startsWith(ADMIN);
     expect(refused(/^src\/dashboard\//, allowed)).toEqual([]);
     // A test cluster's gateways have channels and streams, as those of `startServer` do.

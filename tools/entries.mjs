@@ -34,6 +34,9 @@ export const entries = Object.entries(manifest.exports)
 /** The source file of the entry that is one file with its libraries: what CDNs serve. */
 export const singleFile = sourceOf(manifest.unpkg);
 
+/** The libraries that are installed with the package. */
+export const dependencies = Object.keys(manifest.dependencies);
+
 /** The frameworks that adapters import. The application installs them. */
 export const frameworks = Object.keys(manifest.peerDependencies);
 

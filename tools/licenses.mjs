@@ -6,27 +6,37 @@ import { build } from 'esbuild';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
-/** @param {string} folder */
-const licenseOf = (folder) => readFileSync(join(root, folder, 'LICENSE'), 'utf8').trim();
+/**
+ * With plain quotes, because the build would escape others.
+ * @param {string} folder
+ */
+const licenseOf = (folder) =>
+  readFileSync(join(root, folder, 'LICENSE'), 'utf8')
+    .trim()
+    .replace(/[“”]/g, '"');
 
 /**
  * Runs esbuild, and starts each file with the licences of the libraries in it. It writes nothing.
  * @param {import('esbuild').BuildOptions} options
- * @returns {Promise<{ path: string, text: string }[]>}
+ * @returns {Promise<{ path: string, text: string, inputs: string[] }[]>}
  */
 export async function bundleWithLicenses(options) {
   const { outputFiles, metafile } = await build({ ...options, absWorkingDir: root, write: false, metafile: true });
   return outputFiles.map(({ path, text }) => {
-    const { inputs } = metafile.outputs[relative(root, path).replaceAll(sep, '/')];
-    return { path, text: notice(Object.keys(inputs)) + text };
+    const inputs = Object.entries(metafile.outputs[relative(root, path).replaceAll(sep, '/')].inputs)
+      .filter(([, { bytesInOutput }]) => bytesInOutput > 0)
+      .map(([input]) => input);
+    // A command's `#!` must stay first.
+    return { path, text: text.replace(/^(#!.*\n)?/, (first) => first + notice(inputs, options.splitting)), inputs };
   });
 }
 
 /**
  * Returns a comment that minifiers keep. Identical texts appear once.
  * @param {string[]} inputs
+ * @param {boolean} [isChunk] - users bundle it into pages, so minifiers keep only the names and copyright lines.
  */
-function notice(inputs) {
+function notice(inputs, isChunk) {
   const libraries = new Set(inputs.flatMap((path) => /^.*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []));
   if (libraries.size === 0) return '';
   const names = new Map();
@@ -34,7 +44,15 @@ function notice(inputs) {
     const text = licenseOf(folder);
     names.set(text, [...(names.get(text) ?? []), folder.split('node_modules/').at(-1)]);
   }
-  return `/*!\n${[...names].map(([text, list]) => `${list.join(', ')}:\n${text}`).join('\n\n')}\n*/\n`;
+  const texts = [...names].map(([text, list]) => `${list.join(', ')}:\n${text}`);
+  if (!isChunk) return `/*!\n${texts.join('\n\n')}\n*/\n`;
+  const credits = texts.map((text) =>
+    text
+      .match(/^(.*:|.*\bLicense\b.*|Copyright .*)$/gm)
+      ?.slice(0, 3)
+      .join(' '),
+  );
+  return `/*! ${credits.join('; ')} */\n/* Licences:\n${texts.join('\n\n')}\n*/\n`;
 }
 
 /** Code that survives minifying, and the libraries that it reveals. So the check does not depend on the build. */
@@ -42,6 +60,9 @@ const SIGNATURES = {
   'Unrecognized type byte': ['@msgpack/msgpack'],
   // From its table of compression levels.
   2117632: ['fflate'],
+  'digest() was already called': ['@noble/hashes'],
+  'Invalid SemVer Range': ['semver'],
+  'Argument must be a SharedArrayBuffer, ArrayBuffer or ArrayBufferView': ['@exodus/bytes'],
   // The dashboard's page. The other parts of d3 have one of these three texts.
   'node not found: ': ['d3-force', 'd3-path', 'd3-scale'],
 };

@@ -26,9 +26,9 @@ const LEAF_IMPORTS = {
 /** What each page imports from each subpath, and its limit, gzipped and with its libraries. */
 const PAGES = [
   { name: 'client', imports: CLIENT_IMPORTS, bytesMax: 26_000 },
-  { name: 'leaf', imports: LEAF_IMPORTS, bytesMax: 52_000 },
-  { name: 'leaf with channels', imports: { ...LEAF_IMPORTS, './channels': 'createChannels' }, bytesMax: 65_500 },
-  { name: 'leaf with a store', imports: { ...LEAF_IMPORTS, './store': 'createStore' }, bytesMax: 92_000 },
+  { name: 'leaf', imports: LEAF_IMPORTS, bytesMax: 54_000 },
+  { name: 'leaf with channels', imports: { ...LEAF_IMPORTS, './channels': 'createChannels' }, bytesMax: 67_500 },
+  { name: 'leaf with a store', imports: { ...LEAF_IMPORTS, './store': 'createStore' }, bytesMax: 94_000 },
 ];
 
 /** Pages that have no limit, but must not get code that they do not need from the chunks either. */
@@ -41,7 +41,7 @@ const OTHER_PAGES = [
 ];
 
 /** The single file has a leaf and a client, which share about half of the client's code. */
-const SINGLE_BYTES_MAX = 65_000;
+const SINGLE_BYTES_MAX = 67_500;
 
 /**
  * What the built package may add to a page's sources. Source: measured; stray constants add up to 300 bytes, and a chunk
@@ -137,7 +137,7 @@ const FORBIDDEN_IN_CORE =
   /\/(v1|go)\/|^src\/((v1|cluster\/framing\/go-exchanges)\.ts|compressor\/.|transport\/(?!transport|address)|cipher\/secretbox|(testing|cli)\/|modules\/(?!metrics\.ts$))/;
 /** Full members, gateways, and what a page need not load because the browser has it. */
 const FORBIDDEN_IN_LEAF =
-  /\/(v1|go)\/|^src\/(v1|cluster\/(framing\/go-exchanges|create-cluster|messaging\/short-path)|protocol\/(member|failure\/(probe|suspicion)|membership\/sync|delivery\/(short-path|loan))|transport\/(deadline|retry-kept)|wire\/native\/(frame|lone-frame|member-packets))\.ts|^src\/(gateway|protocol\/leaf-host|cipher|compressor|testing|cli|modules)\/|\.node\.ts$|node_modules\//;
+  /\/(v1|go)\/|^src\/(v1|cluster\/(framing\/go-exchanges|create-cluster|messaging\/short-path)|protocol\/(member|failure\/(probe|suspicion)|membership\/sync|delivery\/(short-path|loan))|transport\/(deadline|retry-kept)|wire\/native\/(frame|lone-frame|member-packets))\.ts|^src\/(gateway|protocol\/leaf-host|cipher|compressor|testing|cli|modules)\/|\.node\.ts$|node_modules\/(?!@noble\/hashes\/)/;
 /** The same, except for the subscriptions of the client. */
 const FORBIDDEN_IN_SINGLE = {
   test: (file) =>

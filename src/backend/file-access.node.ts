@@ -3,7 +3,7 @@ import { Buffer } from 'node:buffer';
 import * as fs from 'node:fs';
 import { dirname } from 'node:path';
 import { promisify } from 'node:util';
-import { copyOwner } from '../modules/files.node.js';
+import { copyOwner } from '../base/files.node.js';
 import { codeOf } from './adapter.node.js';
 
 /** A UUID and a line break. */

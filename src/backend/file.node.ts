@@ -18,7 +18,7 @@ import { link } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { errorMessage, GossipError } from '../base/errors.js';
-import { renameWithRetries } from '../modules/files.node.js';
+import { renameWithRetries } from '../base/files.node.js';
 import { codeOf, oneAtATime, storedName } from './adapter.node.js';
 import { type Backend, type Database, REGISTERED_MAX, type Registration, type Stored } from './backend.js';
 import {

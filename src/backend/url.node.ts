@@ -2,11 +2,13 @@
  * Reads a backend's URL. `new URL` does not suit: it splits a password at `/`, `?` or `#`, and its errors contain their
  * input. No error here repeats a part of the URL that could be a password.
  */
+
 import { readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { resolve } from 'node:path';
 import type { ConnectionOptions } from 'node:tls';
 import { GossipError } from '../base/errors.js';
+import { unquote } from '../base/read-options.js';
 
 /** The address and credentials of a Postgres or Redis server. Keep it in closures, where inspection does not reach. */
 export interface ServerUrl {
@@ -35,9 +37,6 @@ const UNEXPANDED = 'contains a variable that was not expanded. Set it to the val
 
 const invalid = (source: string, text: string): GossipError => new GossipError('ERR_OPTION', `${source} ${text}`);
 
-/** Removes spaces, and the quotes that `docker run --env-file` keeps. */
-const clean = (text: string): string => text.trim().replace(/^(["'])\s*(.*?)\s*\1$/s, '$2');
-
 /** Text that is not valid percent-encoding is taken literally. */
 function decode(text: string): string {
   try {
@@ -61,7 +60,7 @@ export function refuseClient(value: unknown, source: string): void {
 /** Returns the kind of backend that a value names. @throws GossipError `ERR_OPTION` */
 export function schemeOf(value: unknown, source: string): 'postgres' | 'redis' | 'file' {
   refuseClient(value, source);
-  const text = typeof value === 'string' ? clean(value) : '';
+  const text = typeof value === 'string' ? unquote(value) : '';
   if (/^postgres(ql)?:\/\//i.test(text)) return 'postgres';
   if (/^(redis|valkey)s?:\/\//i.test(text)) return 'redis';
   if (/^file:/i.test(text)) return 'file';
@@ -73,7 +72,7 @@ export function schemeOf(value: unknown, source: string): 'postgres' | 'redis' |
 
 /** Returns the absolute path of a `file:` URL. @throws GossipError `ERR_OPTION` */
 export function readDirectory(value: string, source: string): string {
-  let path = clean(value).slice('file:'.length).trim();
+  let path = unquote(value).slice('file:'.length).trim();
   if (path.startsWith('//')) {
     path = decode(path.slice(2).replace(/^localhost(?=\/)/i, '')).replace(/^\/(?=[a-z]:[/\\])/i, '');
     if (!/^([/.~$]|[a-z]:|$)/i.test(path)) {
@@ -93,7 +92,7 @@ export function readServerUrl(value: string, source: string, kind: 'postgres' | 
   if (schemeOf(value, source) !== kind) throw invalid(source, `must start with ${kind}://`);
   // The credentials end at the last @, so a password needs no escapes.
   const [, scheme = '', credentials = '', server = '', path = '', query = ''] =
-    /^(\w+):\/\/(?:(.*)@)?([^/?]*)\/?([^?]*)\??(.*)$/s.exec(clean(value)) ?? [];
+    /^(\w+):\/\/(?:(.*)@)?([^/?]*)\/?([^?]*)\??(.*)$/s.exec(unquote(value)) ?? [];
   if (/\?[\w.-]+=/.test(credentials)) {
     throw invalid(source, 'is ambiguous. Write ? in a password as %3F, and @ in a parameter as %40');
   }

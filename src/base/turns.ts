@@ -16,6 +16,13 @@ export function afterTurn(clock: Clock, run: () => void): (() => void) | undefin
   return undefined;
 }
 
+/** Calls `run` in the next tick, or at once on a platform without `process.nextTick`. */
+export function nextTick(run: () => void): void {
+  const { process } = globalThis as { process?: { nextTick?(run: () => void): void } };
+  if (process?.nextTick) process.nextTick(run);
+  else run();
+}
+
 /**
  * A call that needs no I/O resolves in a microtask. A loop that awaits such calls would never let the
  * member read its sockets, so each of them ends with {@link Turns.yield}.

@@ -2,10 +2,11 @@
  * Reads cluster keys from a file, in the format of the CLI's `--key-file`: hexadecimal keys, usually
  * one per line. The first key encrypts, and all keys decrypt. Error messages never contain a key.
  */
-import { Buffer } from 'node:buffer';
 import { readFileSync, statSync, unwatchFile, watchFile } from 'node:fs';
 import process from 'node:process';
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
 import { errorMessage, GossipError } from '../base/errors.js';
+import { fromHex, toHex } from '../base/hex.js';
 import { checkKind, checkPath, type Kinds, readOptions } from '../base/read-options.js';
 import { unref } from '../base/unref.js';
 import { isBase64Key } from './base64-key.js';
@@ -61,7 +62,7 @@ export function parseKeys(text: string, options: KeyFileOptions = {}): Uint8Arra
       const place = [source, lines.length > 1 && `line ${lineIndex + 1}`, words.length > 1 && `key ${index + 1}`];
       const problem = problemOf(key, digits);
       if (problem) throw invalid(place.filter(Boolean).join(', '), `${problem}; ${expected}`);
-      return Uint8Array.from(key.match(/../g) ?? [], (byte) => Number.parseInt(byte, 16));
+      return fromHex(key);
     });
   });
   if (keys.length === 0) throw invalid(source, `there is no key; ${expected}; create one with "npx isogossip keygen"`);
@@ -78,7 +79,7 @@ function problemOf(key: string, digits: readonly number[]): string | undefined {
 }
 
 /**
- * Reads a key file. The file may be UTF-8 or UTF-16, with any line ending.
+ * Reads a key file. The file may be UTF-8, or UTF-16 with a byte order mark, with any line ending.
  * @throws GossipError `ERR_KEY` if the file cannot be read, or as {@link parseKeys} does.
  * @example
  * ```ts
@@ -105,9 +106,8 @@ export function readKeyFile(path: string, options: KeyFileOptions = {}): Uint8Ar
     throw invalid(`${source} ${path}`, `it cannot be read (${why})${fix}`, cause);
   }
   // PowerShell writes redirected output as UTF-16.
-  const [first, second] = bytes;
-  const encoding = first === 0xff || second === 0 ? 'utf-16le' : first === 0xfe || first === 0 ? 'utf-16be' : 'utf-8';
-  return parseKeys(new TextDecoder(encoding).decode(bytes), { ...rest, source: `${source} ${path}` });
+  const text = new TextDecoder(getBOMEncoding(bytes) ?? 'utf-8').decode(bytes);
+  return parseKeys(text, { ...rest, source: `${source} ${path}` });
 }
 
 /**
@@ -180,10 +180,6 @@ function keysIfValid(path: string, options: KeyFileOptions): string[] {
   } catch {
     return [];
   }
-}
-
-function toHex(key: Uint8Array): string {
-  return Buffer.from(key).toString('hex');
 }
 
 /** Two keys of 16 bytes without a separator read as a valid key of 32 bytes. @throws GossipError `ERR_KEY` */

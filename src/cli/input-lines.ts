@@ -1,8 +1,9 @@
 /**
- * Reads lines of text from a stream. It takes UTF-8 and UTF-16, with or without a byte-order mark.
+ * Reads lines of text from a stream. It takes UTF-8, and UTF-16 with a byte order mark.
  * Only CR and LF end a line, because JSON strings may contain Unicode's other line separators.
  */
 import { Buffer, isUtf8 } from 'node:buffer';
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
 
 /** The longest line, in UTF-8 bytes. The largest message fits, also as base64 or with escapes. */
 export const LINE_BYTES_MAX = 16 * 1024 * 1024;
@@ -68,7 +69,7 @@ class PartialLine {
   }
 }
 
-/** Turns UTF-16 into UTF-8. UTF-16 begins with a byte-order mark, or has a zero byte beside the first character. */
+/** Turns UTF-16 into UTF-8. Other input stays as it is, so that invalid UTF-8 can be reported. */
 async function* toUtf8(input: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
   let decoder: TextDecoder | undefined;
   /** The input so far, until it has the two bytes that show the encoding. */
@@ -78,9 +79,8 @@ async function* toUtf8(input: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
       chunk = Buffer.concat([head, chunk]);
       head = chunk.length < 2 ? chunk : undefined;
       if (head) continue;
-      const [first, second] = chunk;
-      if ((first === 0xff && second === 0xfe) || second === 0) decoder = new TextDecoder('utf-16le');
-      else if ((first === 0xfe && second === 0xff) || first === 0) decoder = new TextDecoder('utf-16be');
+      const encoding = getBOMEncoding(chunk);
+      if (encoding && encoding !== 'utf-8') decoder = new TextDecoder(encoding);
     }
     yield decoder ? Buffer.from(decoder.decode(chunk, { stream: true })) : chunk;
   }

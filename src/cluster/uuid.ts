@@ -1,6 +1,7 @@
 /** Random ids and seeds from the platform's secure source. */
+
+import { sha256 } from '@noble/hashes/sha2.js';
 import { type MemberId, memberIdFromBytes } from '../base/member-id.js';
-import { sha256 } from './sha256.js';
 
 /** A new UUIDv7: 48 bits of Unix milliseconds, then random bits. @source RFC 9562 §5.7 */
 export function uuidV7(): MemberId {

@@ -1,4 +1,4 @@
-/** AES-GCM on `node:crypto` begins each encryption before it is needed, and avoids a faulty runtime. */
+/** AES-GCM on `node:crypto` begins each encryption before it is needed, and refuses a faulty runtime. */
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import { assert, expect, onTestFinished, test, vi } from 'vitest';
@@ -51,8 +51,7 @@ test.each([
   ['does not check the tag', 'final', () => Buffer.alloc(0)],
   ['refuses its own packet', 'final', () => assert.fail()],
   ['decrypts wrongly', 'update', wrongUpdate],
-] as const)('a runtime that %s uses WebCrypto', async (_, name, broken) => {
-  const sealed = aesGcm([OLD]).seal(TEXT, HEAD) as Uint8Array;
+] as const)('a runtime that %s is refused', (_, name, broken) => {
   const owner = name === 'createCipheriv' ? crypto : deciphers;
   const spy = vi
     .spyOn(owner as unknown as Record<typeof name, (data: Uint8Array) => unknown>, name)
@@ -62,10 +61,7 @@ test.each([
     spy.mockRestore();
     syncBuiltinESMExports();
   });
-  const cipher = aesGcm([OLD]);
-  expect(await cipher.open(sealed, HEAD)).toEqual(TEXT);
-  expect(await cipher.open(sealed, TEXT)).toBeUndefined();
-  expect(await cipher.open(await cipher.seal(TEXT, HEAD), HEAD)).toEqual(TEXT);
+  expect(() => aesGcm([OLD])).toThrow('failed a self-test; upgrade the runtime');
 });
 
 test.each([

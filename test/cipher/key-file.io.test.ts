@@ -26,7 +26,6 @@ test.each([
   ['an escaped line break', `${A}\\n${B}`],
   ['CR line endings', `${A}\r${B}`],
   ['UTF-16', Buffer.from(`\uFEFF${A}\r\n${B}\r\n`, 'utf16le')],
-  ['UTF-16 without a mark', Buffer.from(`${A}\n${B}`, 'utf16le')],
   ['big-endian UTF-16', Buffer.from(`\uFEFF${A}\n${B}`, 'utf16le').swap16()],
 ])('reads a key file saved with %s', (_name, content) => {
   expect(readKeyFile(save(content))).toEqual(KEYS);

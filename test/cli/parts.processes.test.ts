@@ -212,6 +212,8 @@ describe('version ranges', () => {
     ['>=1.2.3-rc.1 <2', '1.2.3-rc.1 1.2.3-rc.10 1.2.3-rd 1.2.3 1.9.0', '1.2.3-beta 1.2.3-1 1.2.3-rc 1.4.0-rc.1'],
     ['*', '1.0.0 anything 2.0.0-rc.1', ''],
     ['build-77', 'build-77', 'build-78 1.0.0'],
+    ['>=2027.01', '2027.01.05 2027.2 v2028', '2026.12.31 build-2028 2028.1.1.1'],
+    ['0123abc', '0123abc', '123abc 123.0.0'],
   ];
   test.each(cases)('%s', (range, inside, outside) => {
     const accepts = versionRange(range);

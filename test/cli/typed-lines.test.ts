@@ -128,7 +128,6 @@ describe('JSON lines', () => {
     ['UTF-8', Buffer.from(line)],
     ['UTF-8 with a byte-order mark', Buffer.from(`\uFEFF${line}`)],
     ['UTF-16', Buffer.from(`\uFEFF${line}`, 'utf16le')],
-    ['UTF-16 without a mark', Buffer.from(line, 'utf16le')],
     ['UTF-16, big-endian', utf16be],
     ['UTF-8 without an end', Buffer.from(line.trim())],
   ])('in %s are read', async (_name, bytes) => {

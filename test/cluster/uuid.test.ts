@@ -1,8 +1,6 @@
 /** Random ids and seeds. */
-import { createHash } from 'node:crypto';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { isMemberId } from '../../src/base/member-id.js';
-import { sha256 } from '../../src/cluster/sha256.js';
 import { idOfProof, provableId, randomSeed, uuidV7 } from '../../src/cluster/uuid.js';
 
 test('a UUIDv7 is unique, with its time, version and variant', () => {
@@ -18,11 +16,8 @@ test('a UUIDv7 is unique, with its time, version and variant', () => {
   expect(wrong).toEqual([]);
 });
 
-test('sha256 matches Node for inputs of up to four blocks', () => {
-  for (let length = 0; length <= 200; length++) {
-    const input = Uint8Array.from({ length }, (_, at) => at * 37 + length * 101);
-    expect(Buffer.from(sha256(input))).toEqual(createHash('sha256').update(input).digest());
-  }
+test('a secret proves the same id as in 0.9.0', () => {
+  expect(idOfProof(Uint8Array.from({ length: 16 }, (_, at) => at))).toBe('be45cb26-05bf-86be-bde6-84841a28f0fd');
 });
 
 test('ids and seeds need only a basic getRandomValues', () => {

@@ -16,6 +16,7 @@ import { Jobs, SERVER_TAG } from '../../src/server/jobs.js';
 import { onePortAddresses, ownAddressProblem } from '../../src/server/one-port.node.js';
 import { Reloads } from '../../src/server/reloads.js';
 import { type StartServerOptions, startCluster, startServer } from '../../src/server/server.node.js';
+import { builtSources } from '../support/io/built-sources.js';
 // Loaded now, so that compiling it does not count toward the first test's timeout.
 import '../../src/server/start-server.node.js';
 import { webSocketListener } from '../../src/transport/websocket/listener.node.js';
@@ -57,15 +58,18 @@ function browser(url: string) {
 
 test('the entry loads the server only on demand', () => {
   const files = new Set([new URL('../../dist/server/server.node.js', import.meta.url).href]);
-  let code = '';
   for (const file of files) {
     const text = readFileSync(new URL(file), 'utf8');
     for (const [, path] of text.matchAll(/^(?:import|\} from|import .* from) "(\..*)";$/gm))
       files.add(new URL(path as string, file).href);
-    code += text;
   }
-  expect(code).toContain('// src/transport/socket/socket.node.ts');
-  expect(code.match(/^\/\/ src\/(gateway\/|modules\/(channel|lock|schedule)\/|server\/(router|jobs)).*/gm)).toBeNull();
+  const loaded = Object.entries(builtSources()).flatMap(([file, sources]) =>
+    files.has(new URL(`../../dist/${file}`, import.meta.url).href) ? sources : [],
+  );
+  expect(loaded).toContain('src/transport/socket/socket.node.ts');
+  expect(
+    loaded.filter((path) => /^src\/(gateway\/|modules\/(channel|lock|schedule)\/|server\/(router|jobs))/.test(path)),
+  ).toEqual([]);
 });
 
 describe('HTTP', () => {

@@ -4,7 +4,7 @@ import { sleep } from '../../base/deadline.js';
 import { type GossipError, toGossipError } from '../../base/errors.js';
 import { unlessFrozen } from '../../base/frozen-timers.js';
 import { NOBODY } from '../../base/member-id.js';
-import { afterTurn } from '../../base/turns.js';
+import { afterTurn, nextTick } from '../../base/turns.js';
 import { APPLICATION_LANE } from '../../protocol/delivery/lanes.js';
 import type { LeafEffect, NetworkEffect } from '../../protocol/effect.js';
 import type { Core } from '../../protocol/member.js';
@@ -44,9 +44,8 @@ export function networkOf(shell: Shell): Extension {
     shell.input({ type: 'turn-over' });
   };
 
-  const platform = (globalThis as { process?: { nextTick?(run: () => void): void } }).process;
   /** Node runs a tick that a microtask has queued when no microtask is left, so handlers have responded by then. */
-  const afterMicrotasks = () => (platform?.nextTick ? platform.nextTick(turnOver) : turnOver());
+  const afterMicrotasks = () => nextTick(turnOver);
 
   const perform = (effect: NetworkEffect | LeafEffect): void => {
     if (effect.type === 'renew') {

@@ -1,4 +1,5 @@
 /** Connects a member to the short path of its transport. `protocol/delivery/short-path.ts` has the rules. */
+import { nextTick } from '../../base/turns.js';
 import { ShortPath } from '../../protocol/delivery/short-path.js';
 import type { Core } from '../../protocol/member.js';
 import type { NativeEnv } from '../../wire/env.js';
@@ -16,12 +17,11 @@ export function openShortPath(shell: Shell): void {
   shell.shortPath = new ShortPath(core, serves);
   framer.lone = new LoneFrames(framer.wire.env as NativeEnv);
 
-  const platform = (globalThis as { process?: { nextTick?(run: () => void): void } }).process;
   // A loop of awaited sends runs in microtasks, and a connection writes in a tick. So the loop waits for that tick.
   shell.flushOverdue = (to) => {
     const row = core.delivery.isOverdue ? core.members.get(to) : undefined;
     if (!row || !serves(row.address)) return undefined;
     shell.input({ type: 'turn-over' });
-    return new Promise((resolve) => (platform?.nextTick ? platform.nextTick(resolve) : resolve()));
+    return new Promise<void>(nextTick);
   };
 }

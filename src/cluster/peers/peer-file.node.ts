@@ -2,9 +2,11 @@
  * Saves the addresses of members in a small file. A new file is written beside the old one and renamed, so that a crash
  * leaves one of the two whole.
  */
-import { mkdir, open, readFile, rename, rm, stat } from 'node:fs/promises';
+import { mkdir, readFile, rm, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { getBOMEncoding } from '@exodus/bytes/encoding-lite.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
+import { openReplacement, PRIVATE, renameWithRetries } from '../../base/files.node.js';
 import { readAddresses } from '../../base/read-options.js';
 import type { PeerMemory } from './peer-memory.js';
 
@@ -20,7 +22,8 @@ export function peerFile(path: string): PeerMemory {
     async load() {
       let text: string;
       try {
-        text = decode(await readFile(path));
+        const bytes = await readFile(path);
+        text = new TextDecoder(getBOMEncoding(bytes) ?? 'utf-8').decode(bytes);
       } catch (cause) {
         if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return [];
         throw refuse(`cannot be read: ${errorMessage(cause)}`);
@@ -48,23 +51,15 @@ export function peerFile(path: string): PeerMemory {
       const beside = `${path}.${process.pid}.new`;
       try {
         await mkdir(dirname(path), { recursive: true });
-        await rm(beside, { force: true });
         const old = await stat(path).catch(() => undefined);
-        // With `wx`, no link can lead to another file.
-        const file = await open(beside, 'wx', (old?.mode ?? 0o600) & 0o666);
+        const file = await openReplacement(path, (old?.mode ?? PRIVATE) & 0o666, beside);
         try {
           // A damaged file is recognized as ours by its first key.
           await file.writeFile(`{"${KEY}":${VERSION},"addresses":${JSON.stringify(addresses, undefined, 1)}}\n`);
-          // The file keeps its owner, if this process may set it.
-          try {
-            if (old) await file.chown(old.uid, old.gid);
-          } catch {
-            // It may not, or the runtime has no `chown`.
-          }
         } finally {
           await file.close();
         }
-        await rename(beside, path);
+        await renameWithRetries(beside, path);
       } catch (error) {
         // This fails as well when a part of the path is a file.
         await rm(beside, { force: true }).catch(() => {});
@@ -72,11 +67,4 @@ export function peerFile(path: string): PeerMemory {
       }
     },
   };
-}
-
-/** Decodes UTF-8, or the UTF-16 that Notepad and PowerShell write. Drops a byte-order mark. */
-function decode(bytes: Buffer): string {
-  const mark = bytes.toString('hex', 0, 2);
-  if (mark === 'feff' && bytes.length % 2 === 0) return decode(bytes.swap16());
-  return bytes.toString(mark === 'fffe' ? 'utf16le' : 'utf8').replace(/^\ufeff/, '');
 }

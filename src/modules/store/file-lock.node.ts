@@ -17,7 +17,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { uptime } from 'node:os';
-import { copyOwner, PRIVATE } from '../files.node.js';
+import { copyOwner, PRIVATE } from '../../base/files.node.js';
 
 /**
  * The longest time in which a process checks and takes a lock. One that began earlier has ended. Source: guess, far

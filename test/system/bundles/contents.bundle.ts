@@ -4,6 +4,7 @@ import { cp } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { missingLicenses } from '../../../tools/licenses.mjs';
 import { installPacked, type Project } from './packed.js';
 
 let project: Project;
@@ -16,14 +17,46 @@ beforeAll(async () => {
 });
 afterAll(() => project.remove());
 
-test('the package unpacks to less than 10.4 MB', () => {
-  expect(files.reduce((sum, path) => sum + statSync(join(project.installed, path)).size, 0)).toBeLessThan(10_400_000);
+test('the package unpacks to less than 7.9 MB', () => {
+  expect(files.reduce((sum, path) => sum + statSync(join(project.installed, path)).size, 0)).toBeLessThan(7_900_000);
 });
 
 test('no script refers to a source map', () => {
   // The package has no sources, so webpack's source-map-loader and Vitest would warn about every map.
   const refers = (path: string) => readFileSync(join(project.installed, path), 'utf8').includes('# sourceMappingURL=');
   expect(files.filter((path) => /\.(js|ts)$/.test(path) && refers(path))).toEqual([]);
+});
+
+const textOf = (path: string) => readFileSync(join(project.installed, path), 'utf8');
+
+test('pages for contributors are left out', () => {
+  expect(files.filter((path) => /^(CONTRIBUTING|bench|docs.internals)/.test(path))).toEqual([
+    join('docs/internals/guarantees.md'),
+  ]);
+});
+
+test('scripts keep only licences and annotations as comments', () => {
+  const scripts = files.filter((path) => /^dist.*\.js$/.test(path));
+  expect(scripts.filter((path) => /^ *(\/\/|\/\*\*)/m.test(textOf(path)))).toEqual([]);
+  const modules = scripts.filter((path) => !path.includes('cjs')).map(textOf);
+  for (const kept of ['/* @__PURE__ */', '/* webpackIgnore: true */', '/* @vite-ignore */']) {
+    expect(
+      modules.some((text) => text.includes(kept)),
+      kept,
+    ).toBe(true);
+  }
+  expect(missingLicenses(join(project.installed, 'dist'))).toEqual([]);
+});
+
+test('declarations keep their docs, and unreachable ones are left out', () => {
+  expect(textOf('dist/cjs/cluster/cluster.d.ts')).toContain('@example');
+  expect(files).not.toContain(join('dist/cjs/cli/args.d.ts'));
+});
+
+test('one file has the helpers of CommonJS', () => {
+  expect(files.filter((path) => path.endsWith('.js') && textOf(path).includes('var __toCommonJS ='))).toEqual([
+    join('dist/cjs/shared/helpers.js'),
+  ]);
 });
 
 test('relative links lead to files in the package', () => {

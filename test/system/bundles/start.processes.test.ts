@@ -1,8 +1,9 @@
 /** A member loads few files, as each costs Node up to a millisecond. Other runtimes' entries load no Node modules. */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { test } from 'vitest';
 import { sources } from '../../../tools/entries.mjs';
+import { builtSources } from '../../support/io/built-sources.js';
 
 /** The files and `node:` modules that these entries load. */
 function loaded(...entries: string[]): string[] {
@@ -43,18 +44,9 @@ test('entries for workers load no Node modules', () => {
   );
 });
 
-/** The built ES modules, relative to `dist/`, without the files that contain everything. */
-const built = () =>
-  readdirSync(new URL('../../../dist/', import.meta.url), { recursive: true, encoding: 'utf8' })
-    .filter((file) => /^(?!cjs|isogossip\.).*\.js$/.test(file))
-    .map((file) => file.replaceAll('\\', '/'));
-
 test('no source module is in two built files', () => {
-  // esbuild starts the code of each source file with a comment that names the file.
-  const modules = built().flatMap((file) => [
-    ...new Set(readFileSync(new URL(`../../../dist/${file}`, import.meta.url), 'utf8').match(/^\/\/ src\/\S+$/gm)),
-  ]);
-  assert.ok(modules.includes('// src/base/errors.ts'));
+  const modules = Object.values(builtSources()).flat();
+  assert.ok(modules.includes('src/base/errors.ts'));
   assert.deepEqual(
     modules.filter((one, at) => modules.indexOf(one) !== at),
     [],

@@ -15,9 +15,9 @@ describe.runIf(HAS_OLD_VERSIONS)('old versions', () => {
     expect(await ended).toContain('ok requests between members, compressed one way');
   });
 
-  test('members encrypt safely where node:crypto accepts modified packets', async () => {
+  test('no member starts where node:crypto accepts modified packets', async () => {
     const [command = '', ...flags] = UNSUPPORTED_DENO;
     const { line } = await startProcess(command, [...flags, await bundleForProcess('cipher-program')]);
-    expect(JSON.parse(line)).toEqual({ isRefused: true, response: 'hello' });
+    expect(line).toContain('failed a self-test; upgrade the runtime');
   });
 });

@@ -1,4 +1,4 @@
-/** The steps of replacing a file durably, for stores and voters. */
+/** The steps of replacing a file durably, for stores, voters and remembered peers. */
 import fs, { fdatasync, fstatSync, fsync, statSync } from 'node:fs';
 import { type FileHandle, open as openHandle, readlink, realpath, rename, rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
@@ -37,10 +37,10 @@ export function copyOwner(path: string, descriptor: number): void {
   }
 }
 
-/** Creates `<target>.new`, with the owner of the file that it will replace. */
-export async function openReplacement(target: string, mode = PRIVATE): Promise<FileHandle> {
-  await rm(`${target}.new`, { force: true });
-  const file = await open(`${target}.new`, 'wx', mode);
+/** Creates the file `beside`, with the owner of the file that it will replace. */
+export async function openReplacement(target: string, mode = PRIVATE, beside = `${target}.new`): Promise<FileHandle> {
+  await rm(beside, { force: true });
+  const file = await open(beside, 'wx', mode);
   copyOwner(target, file.fd);
   return file;
 }
