@@ -9,11 +9,12 @@ import { agentOf } from './agent.js';
 import { avoidedWorkerNotes, failingRequestNotes } from './call-faults.js';
 import { Caller } from './caller.js';
 import type { Result } from './calls.js';
+import { earlierDeaths } from './deaths.js';
 import { confirmed, deadReplicaNotes, diagnose, type Examination } from './diagnose.js';
 import { examine, withNames } from './examine.js';
 import { namesOf } from './names.js';
 import { addReported, harmlessNotes } from './reported.js';
-import { AdminSession, type Entry, withoutRestarted } from './session.js';
+import { AdminSession, DEAD, type Entry, withoutRestarted } from './session.js';
 import { summarize } from './status.js';
 import { mergeJournals } from './timeline.js';
 import type { Admin, Diagnosis, Finding, Timeline } from './types.js';
@@ -143,7 +144,10 @@ function operate(session: AdminSession, close: () => Promise<void>): Operator {
       const members = await session.members(true);
       const { responses, unanswered } = await session.requestAll(members, 'report', () => ({ held: true, calls }));
       const reports = responses.map(({ result }) => result);
-      return summarize(reports, withoutRestarted(unanswered, reports));
+      const dead = await earlierDeaths(session, members, reports);
+      for (const { id, address } of dead) unanswered.push({ id, address, ...DEAD });
+      const report = summarize(reports, withoutRestarted(unanswered, reports));
+      return dead.length > 0 ? { ...report, earlierDeaths: dead } : report;
     },
     async events(): Promise<Timeline> {
       const members = await session.members(true);

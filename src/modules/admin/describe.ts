@@ -58,7 +58,8 @@ export async function describeSelf(
   const withKinds = shell.status.reasons(shell.notReady());
   // Advice must not displace a problem.
   withKinds.sort((a, b) => Number(a.kind === 'advice') - Number(b.kind === 'advice'));
-  const active = [...core.members.all()].filter((row) => isActive(row) && !row.via);
+  const servers = [...core.members.all()].filter(({ via }) => !via);
+  const active = servers.filter(isActive);
   // A backend gives its member the records for locks.
   const hasBackend = perMember<unknown>(host.cluster, 'records', () => undefined) !== undefined;
   const modules = host.operables();
@@ -84,6 +85,7 @@ export async function describeSelf(
       framesReceived: stat('framesReceived'),
     },
     view: `${active.length}:${active.reduce((sum, { id }) => sum + (fnv1a(id) >>> 0), 0)}`,
+    dead: servers.filter((row) => row.state === 'dead' && !journal.hasLeft(row)).length,
     keys,
     allowsChanges: allowsChanges(host),
     hasBackend,

@@ -1,6 +1,7 @@
 /** Collects the facts for a diagnosis: every member's report and journal, each distinct view, and tests of paths. */
 import { unixMs } from '../../base/io-clock.js';
 import { type LargeTest, type PathTest, type Report, TARGETS_MAX, type Verdict } from './calls.js';
+import { byDeaths, earlierDeaths } from './deaths.js';
 import type { Examination, Path } from './diagnose.js';
 import { largeSender, randomId } from './frames.js';
 import { TOTAL_TIMEOUTS } from './large-packets.js';
@@ -41,7 +42,8 @@ export async function examine(session: AdminSession): Promise<Examination> {
     const round = await session.requestAll(fresh, 'report', () => ({ token }), { triesDead: true });
     first.push(...round.responses);
     unanswered.push(...round.unanswered);
-    const unread = groupBy(round.responses, ({ result }) => result.view).filter(([one]) => !views[one.result.view]);
+    const responses = [...round.responses].sort((a, b) => byDeaths(a.result, b.result));
+    const unread = groupBy(responses, ({ result }) => result.view).filter(([one]) => !views[one.result.view]);
     const tables = unread.slice(0, VIEWS_MAX - Object.keys(views).length).map(async ([{ member, result }]) => {
       const table = await session.membersAt(member).catch(() => undefined);
       if (table) views[result.view] = table.filter(isLive).map(({ id }) => id);
@@ -102,6 +104,7 @@ export async function examine(session: AdminSession): Promise<Examination> {
 export async function withNames(session: AdminSession, facts: Examination): Promise<Examination> {
   const known = new Map((await session.namedMembersAt()).map((member) => [member.id, member]));
   if (known.size === 0) return facts;
+  for (const member of await earlierDeaths(session, [...known.values()], facts.reports)) known.set(member.id, member);
   const strangers = facts.reports.filter(({ id }) => !known.has(id));
   const views = groupBy(strangers, ({ view }) => view).slice(0, VIEWS_MAX);
   for (const member of (await Promise.all(views.map(([one]) => session.namedMembersAt(one)))).flat())

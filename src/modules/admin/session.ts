@@ -35,11 +35,14 @@ const ROUTES_MAX = 50_000;
 /** Errors of the member itself, which no other route avoids. */
 const FINAL = ['ERR_REFUSED', 'ERR_OPTION', 'ERR_HANDLER', 'ERR_NO_HANDLER', 'ERR_TOO_LARGE'];
 
+/** Why a dead member gave no result. */
+export const DEAD = { reason: 'dead', message: 'it is dead' } as const;
+
 export class AdminSession {
   /** The route that last worked for each member. */
   readonly #routes = new Map<string, Route>();
   #entry: Entry | undefined;
-  /** Live members that may relay when the entry cannot. */
+  /** Live members that may relay when the entry cannot, or take its place. */
   #helpers: readonly MemberRef[] = [];
 
   /** @param findEntries - starts one attempt for each join address. */
@@ -52,8 +55,7 @@ export class AdminSession {
 
   /** The members at the join addresses, and the processes there that refuse us, with addresses as ids. */
   async entries(): Promise<{ found: Entry[]; refusing: Unanswered[] }> {
-    const attempts = await this.findEntries();
-    this.#entry = await first(attempts.values());
+    const attempts = await this.#enter();
     const found: Entry[] = [];
     const refusing: Unanswered[] = [];
     for (const [address, attempt] of attempts) {
@@ -74,16 +76,17 @@ export class AdminSession {
     const read = ({ route }: Entry) => readTable((args) => route({ op: 'members', args }, this.timeoutMs), brief);
     let members = this.#entry && (await read(this.#entry).catch(() => undefined));
     if (!members) {
-      this.#entry = await first((await this.findEntries()).values());
+      await this.#enter();
       this.#routes.clear();
-      const { address } = this.#entry;
-      members = await read(this.#entry).catch((error: GossipError) => {
+      const entry = this.#entry as Entry;
+      members = await read(entry).catch((error: GossipError) => {
         if (error.code !== 'ERR_TIMEOUT') throw error;
         const why = 'the link is slow or loses large packets (check its MTU), or the member has stalled';
-        throw new GossipError('ERR_TIMEOUT', `${address} responds, but its member list does not arrive: ${why}`);
+        throw new GossipError('ERR_TIMEOUT', `${entry.address} responds, but its member list does not arrive: ${why}`);
       });
     }
-    this.#helpers = members.filter((one) => one.state === 'alive' && !one.via && one.library === 'current').slice(0, 4);
+    const live = members.filter((one) => one.state === 'alive' && !one.via && one.library === 'current');
+    this.#helpers = live.slice(0, CONCURRENCY);
     return members;
   }
 
@@ -169,6 +172,26 @@ export class AdminSession {
     return { responses, unanswered: unanswered.sort(byAddress) };
   }
 
+  /**
+   * Chooses the entry: a member at a join address, or else one that was listed before.
+   * @returns the attempts at the join addresses.
+   */
+  async #enter(): Promise<Map<string, Promise<Entry>>> {
+    try {
+      const attempts = await this.findEntries();
+      this.#entry = await first(attempts.values());
+      return attempts;
+    } catch (error) {
+      const others = this.#helpers.map(async ({ id, address }): Promise<Entry> => {
+        const route = this.direct({ id, address });
+        await route({ op: 'hello', args: {} }, this.timeoutMs);
+        return { id, address, route };
+      });
+      this.#entry = await Promise.any(others).catch(() => Promise.reject(error));
+      return new Map();
+    }
+  }
+
   #byEntry(member: MemberRef): Route {
     const entry = this.#entry as Entry;
     return member.id === entry.id ? entry.route : relay(entry.route, member);
@@ -219,7 +242,7 @@ async function readTable(
 
 function excuseOf(member: MemberInfo, triesDead: boolean): Pick<Unanswered, 'reason' | 'message'> | undefined {
   const { state, library } = member;
-  if (state === 'dead' && !(triesDead && library === 'current')) return { reason: 'dead', message: 'it is dead' };
+  if (state === 'dead' && !(triesDead && library === 'current')) return DEAD;
   if (library === 'go') return { reason: 'go', message: 'it runs the Go library, which has no admin requests' };
   return undefined;
 }

@@ -120,6 +120,8 @@ export interface ClusterReport {
   readonly gateways: readonly GatewayStatus[];
   /** Failing requests come first. Absent unless it was asked for, and some member counts its calls. */
   readonly calls?: readonly CallStatus[];
+  /** The servers that {@link Admin.members} lacks, because they died before its member joined. Absent if there are none. */
+  readonly earlierDeaths?: readonly MemberInfo[];
 }
 
 /** A fault and its fix. */

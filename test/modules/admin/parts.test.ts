@@ -134,3 +134,21 @@ test('asks 1,000 members with 64 calls in flight', async () => {
   const { responses } = await session.requestAll(await session.members(true), 'hello', () => ({}));
   expect([responses.length, most]).toEqual([1000, 64]);
 });
+
+test('a listed member replaces a join address that fails', async () => {
+  const members = [member('a'), member('b')];
+  const running = new Set(['a', 'b']);
+  const respond = async (id: string) => {
+    if (!running.has(id)) throw new Error(`${id} is down`);
+    return { members, more: false };
+  };
+  const entry = async () => respond('a').then(() => ({ ...member('a'), route: () => respond('a') }));
+  const caller = { call: (_address: string, id: string) => respond(id) } as unknown as Caller;
+  const session = new AdminSession(caller, async () => new Map([['a:1', entry()]]), 1000);
+  await session.members(true);
+  running.delete('a');
+  expect(await session.members(true)).toEqual(members);
+  expect(await session.entries()).toEqual({ found: [], refusing: [] });
+  running.delete('b');
+  await expect(session.members(true)).rejects.toThrow('a is down');
+});
