@@ -7,7 +7,7 @@ import { PLATFORM_CLOCK } from '../base/io-clock.js';
 import type { Admin } from '../modules/admin/types.js';
 import { createRateMeter } from './rates.js';
 import { createReader } from './reading.js';
-import { namesOf, toEvents, toFindings, toOverview } from './rows.js';
+import { namesOf, toEvents, toFindings, toOverview, withEarlierDeaths } from './rows.js';
 import type { Reading, View } from './view.js';
 
 /** The interval of each call is `perMemberMs` times the number of servers, and at least `leastMs`. */
@@ -29,9 +29,7 @@ const RATE_GAP_MS = 30_000;
 /** Returns a function that resolves to the current {@link View} as JSON. */
 export function createFeed(admin: Admin, now: () => number): () => Promise<Reading<string>> {
   let servers = 0;
-  /** The ids of the dead servers, and the names of the failing requests. */
-  let [dead, failing] = ['', ''];
-  /** Both, when the doctor last started. */
+  /** The {@link faults} when the doctor last started. */
   let atCheck = '';
   const interval = (call: keyof typeof INTERVALS) => () =>
     Math.max(INTERVALS[call].leastMs, servers * INTERVALS[call].perMemberMs);
@@ -40,44 +38,52 @@ export function createFeed(admin: Admin, now: () => number): () => Promise<Readi
   async function readMembers() {
     const list = await admin.members();
     servers = list.filter(({ via }) => !via).length;
-    dead = list.flatMap(({ id, via, state }) => (!via && state === 'dead' ? id : [])).join();
     return list;
   }
 
-  function readDoctor() {
-    atCheck = dead + failing;
-    return admin.doctor();
+  /** The ids of the dead servers, and the names of the failing requests. */
+  function faults(): string {
+    const report = status.latest().value?.report;
+    const all = withEarlierDeaths(members.latest().value ?? [], report);
+    const dead = all.flatMap(({ id, via, state }) => (!via && state === 'dead' ? id : []));
+    const failing = (report?.calls ?? []).flatMap(({ request, failingAt }) => (failingAt.length > 0 ? request : []));
+    return [...dead, ...failing].sort().join();
+  }
+
+  async function readDoctor() {
+    atCheck = faults();
+    return { faults: atCheck, diagnosis: await admin.doctor() };
   }
 
   async function readStatus() {
     // The start of the call, because one slow member delays the end but not the others' counters.
     const startedMs = now();
     const report = await admin.status({ calls: true });
-    const failed = (report.calls ?? []).flatMap(({ request, failingAt }) => (failingAt.length > 0 ? request : []));
-    failing = failed.sort().join();
     return { report, rates: meter(report.members, startedMs, Math.max(RATE_GAP_MS, 3 * interval('status')())) };
   }
 
   const members = createReader(readMembers, interval('members'), now);
   const status = createReader(readStatus, interval('status'), now);
   const events = createReader(() => admin.events(), interval('events'), now);
-  const doctor = createReader(readDoctor, () => interval(dead + failing === atCheck ? 'doctor' : 'recheck')(), now);
+  const doctor = createReader(readDoctor, () => interval(faults() === atCheck ? 'doctor' : 'recheck')(), now);
 
   async function readView(): Promise<string> {
     const work = Promise.all([members, status, events, doctor].map((reader) => reader.refresh()));
     await sleep(PLATFORM_CLOCK, WAIT_MS, { work });
     const [list, reports] = [members.latest(), status.latest()];
-    const name = namesOf(list.value ?? []);
+    const all = withEarlierDeaths(list.value ?? [], reports.value?.report);
     const view: View = {
       overview: {
-        value: list.value && toOverview(list.value, reports.value?.report),
+        value: list.value && toOverview(all, reports.value?.report),
         ageMs: Math.max(list.ageMs, reports.ageMs),
         intervalMs: reports.intervalMs,
         error: list.error ?? reports.error,
       },
       rates: convert(reports, ({ rates }) => rates),
-      findings: convert(doctor.latest(), (diagnosis) => toFindings(diagnosis, name)),
-      timeline: convert(events.latest(), (timeline) => toEvents(timeline, list.value ?? [])),
+      findings: convert(doctor.latest(), (check) =>
+        toFindings(check.diagnosis, namesOf(all), check.faults !== faults()),
+      ),
+      timeline: convert(events.latest(), (timeline) => toEvents(timeline, all)),
     };
     return JSON.stringify(view);
   }

@@ -9,7 +9,7 @@ import type {
   TimelineEvent,
   Unanswered,
 } from '../modules/admin/types.js';
-import type { EventRow, FindingRow, MemberRow, Overview, Rows } from './view.js';
+import type { EventRow, Findings, MemberRow, Overview, Rows } from './view.js';
 
 const MEMBERS_MAX = 5000;
 /** The limit for leaders, locks, calls, findings and events. */
@@ -66,10 +66,16 @@ export function namesOf(members: readonly MemberInfo[]): (idOrAddress: string) =
   };
 }
 
+/** Adds the servers that had died before the member with this list joined. */
+export function withEarlierDeaths(members: readonly MemberInfo[], report: ClusterReport | undefined): MemberInfo[] {
+  const listed = new Set(members.map(({ id }) => id));
+  return [...members, ...(report?.earlierDeaths ?? []).filter(({ id }) => !listed.has(id))];
+}
+
 /** Combines the member list with the members' reports, if those have arrived. */
 export function toOverview(members: readonly MemberInfo[], report: ClusterReport | undefined): Overview {
   const states: Record<string, number> = {};
-  for (const { state } of members) states[state] = (states[state] ?? 0) + 1;
+  for (const { state, via } of members) if (!via) states[state] = (states[state] ?? 0) + 1;
   const rows = memberRows(members, report);
   if (!report) return { members: rows, states };
 
@@ -172,15 +178,20 @@ function metadataPairs(metadata: MemberInfo['metadata'], name: string): MemberRo
   return entries.length > pairs.length ? [...pairs, ['…', `${entries.length - pairs.length} more keys`]] : pairs;
 }
 
-/** Converts the doctor's findings. */
-export function toFindings({ findings }: Diagnosis, name: (id: string) => string): Rows<FindingRow> {
-  return first(findings, ROWS_MAX, ({ code, members, message, fix, details = [] }) => ({
+/** Converts the doctor's findings and notes. */
+export function toFindings(
+  { findings, notes = [] }: Diagnosis,
+  name: (id: string) => string,
+  outdated: boolean,
+): Findings {
+  const rows = first(findings, ROWS_MAX, ({ code, members, message, fix, details = [] }) => ({
     code,
     members: someNames(members, name),
     cause: text(message, SENTENCE_CHARS_MAX),
     details: details.map((detail) => text(detail, SENTENCE_CHARS_MAX)),
     fix: text(fix, SENTENCE_CHARS_MAX),
   }));
+  return { ...rows, notes: first(notes, ROWS_MAX, (note) => text(note, SENTENCE_CHARS_MAX)), outdated };
 }
 
 /** Returns the latest events, the newest first. */

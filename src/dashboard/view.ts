@@ -35,12 +35,19 @@ interface CallRow {
   readonly failingAt: string;
 }
 
-export interface FindingRow {
+interface FindingRow {
   readonly code: string;
   readonly members: string;
   readonly cause: string;
   readonly details: readonly string[];
   readonly fix: string;
+}
+
+export interface Findings extends Rows<FindingRow> {
+  /** What the doctor has noticed, but does not count as a finding. */
+  readonly notes: Rows<string>;
+  /** The dead servers or the failing requests have changed since this check. */
+  readonly outdated: boolean;
 }
 
 export interface EventRow {
@@ -62,7 +69,7 @@ export interface Rows<T> {
 
 export interface Overview {
   readonly members: Rows<MemberRow>;
-  /** The number of members in each state. */
+  /** The number of servers in each state. Leaves do not count: closing a tab is no fault. */
   readonly states: Readonly<Record<string, number>>;
   /** These three are absent until the members have reported. */
   readonly connections?: number;
@@ -92,7 +99,7 @@ export interface Reading<T> {
 export interface View {
   readonly overview: Reading<Overview>;
   readonly rates: Reading<Rates>;
-  readonly findings: Reading<Rows<FindingRow>>;
+  readonly findings: Reading<Findings>;
   /** The newest first. */
   readonly timeline: Reading<readonly EventRow[]>;
 }

@@ -23,9 +23,10 @@ async function serve() {
   return server.url;
 }
 
-test('the command shows a cluster without joining it', { timeout: 60_000 }, async () => {
+test("the command shows a cluster from outside, and its contact's crash", { timeout: 60_000 }, async () => {
   const cluster = await createCluster({
     transport: socketTransport({ bind: '127.0.0.1:0' }),
+    preset: 'local',
     metadata: { name: 'Ada' },
   });
   onTestFinished(() => cluster.leave());
@@ -38,10 +39,21 @@ test('the command shows a cluster without joining it', { timeout: 60_000 }, asyn
 
   const names = async () => {
     const view = (await (await fetch(`${url}?file=data.json`)).json()) as View;
-    return view.overview.value?.members.rows.map(({ name }) => name);
+    return view.overview.value?.members.rows.map(({ name, state }) => `${name} ${state}`);
   };
-  await expect.poll(names, { timeout: 20_000 }).toEqual(['Ada']);
+  await expect.poll(names, { timeout: 20_000 }).toEqual(['Ada alive']);
   expect(cluster.members()).toHaveLength(1);
+
+  const other = await createCluster({
+    transport: socketTransport({ bind: '127.0.0.1:0' }),
+    preset: 'local',
+    join: cluster.address,
+    metadata: { name: 'Ben' },
+  });
+  onTestFinished(() => other.leave());
+  await expect.poll(names, { timeout: 20_000 }).toEqual(['Ada alive', 'Ben alive']);
+  await cluster.close();
+  await expect.poll(names, { timeout: 20_000 }).toEqual(['Ada dead', 'Ben alive']);
   needsPosix('SIGINT');
   child.kill('SIGINT');
   expect(await once(child, 'exit')).toEqual([0, null]);

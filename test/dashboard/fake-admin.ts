@@ -47,7 +47,9 @@ export function fakeAdmin(members: MemberInfo[]) {
     members,
     quorums: [] as QuorumStatus[],
     calls: undefined as CallStatus[] | undefined,
+    earlierDeaths: undefined as MemberInfo[] | undefined,
     findings: [] as Finding[],
+    notes: undefined as string[] | undefined,
     events: [] as TimelineEvent[],
     /** Runs before each call, to delay or fail it. */
     before: async (_call: keyof typeof calls): Promise<void> => {},
@@ -68,8 +70,14 @@ export function fakeAdmin(members: MemberInfo[]) {
       stores: [],
       gateways: [],
       calls: data.calls,
+      earlierDeaths: data.earlierDeaths,
     })),
-    doctor: call('doctor', () => ({ findings: data.findings, checked: data.members.length, unanswered: [] })),
+    doctor: call('doctor', () => ({
+      findings: data.findings,
+      notes: data.notes,
+      checked: data.members.length,
+      unanswered: [],
+    })),
     events: call('events', () => ({ events: data.events, unanswered: [] })),
     close: async () => {},
   };

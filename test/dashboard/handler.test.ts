@@ -69,6 +69,37 @@ test('the doctor checks again soon when calls fail or recover', async () => {
   }
 });
 
+test('shows the notes, and marks a check as outdated', async () => {
+  const { data, poll } = setUp(3);
+  expect((await poll()).findings.value).toMatchObject({ total: 0, notes: { rows: [] }, outdated: false });
+  data.calls = [{ request: 'price', calls: 10, failures: { ERR_HANDLER: 10 }, failingAt: [member(0).id] }];
+  data.notes = ['request "price" failed'];
+  expect((await poll()).findings.value).toMatchObject({ notes: { rows: [] }, outdated: true });
+  await poll(10_000);
+  expect((await poll()).findings.value).toMatchObject({ notes: { rows: data.notes }, outdated: false });
+});
+
+test('counts, lists and names a server that died earlier', async () => {
+  const { data, poll } = setUp(2);
+  const dead = member(2, { state: 'dead' });
+  data.earlierDeaths = [dead];
+  data.findings = [{ code: 'member-dead', members: [dead.id], message: 'cause', fix: 'fix' }];
+  const { overview, findings } = await poll();
+  expect(overview.value?.states).toEqual({ alive: 2, dead: 1 });
+  expect(overview.value?.members.rows[0]).toMatchObject({ name: 'api-2', state: 'dead' });
+  expect(findings.value?.rows).toMatchObject([{ members: 'api-2' }]);
+  // The member list is newer than the report.
+  data.members.push(member(2));
+  expect((await poll()).overview.value?.states).toEqual({ alive: 3 });
+});
+
+test('the totals count servers, and no tabs', async () => {
+  const { data, poll } = setUp(1);
+  const via = member(0).id;
+  data.members.push(member(1, { state: 'dead' }), member(2, { via, state: 'dead' }), member(3, { via }));
+  expect((await poll()).overview.value?.states).toEqual({ alive: 1, dead: 1 });
+});
+
 test('limits the rows of calls, and names their callers', async () => {
   const { data, poll } = setUp(5);
   const failingAt = data.members.map(({ id }) => id);

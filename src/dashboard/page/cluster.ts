@@ -1,6 +1,7 @@
 /** The cluster overview: the picture if all servers fit into it, otherwise a grid with one square for each. */
 import type { MemberRow } from '../view.js';
 import { at, fill, make } from './dom.js';
+import { isGoneLeaf } from './members.js';
 import { createPicture, type Person } from './picture.js';
 
 /** The width that the picture needs for each member. */
@@ -18,7 +19,7 @@ export function createClusterPicture(): (members: readonly MemberRow[]) => void 
   function draw(): void {
     const capacity = Math.min(MEMBERS_MAX, panel.clientWidth / MEMBER_PX);
     // The table lists troubled members first. Here, each member keeps its place.
-    const sorted = [...members].sort((a, b) => (a.id < b.id ? -1 : 1));
+    const sorted = members.filter((member) => !isGoneLeaf(member)).sort((a, b) => (a.id < b.id ? -1 : 1));
     const servers = sorted.filter(({ role }) => role !== 'leaf');
     const crowded = servers.length > capacity;
     // Leaves need more space, because they are drawn outside the ring of servers.

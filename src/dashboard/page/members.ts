@@ -52,17 +52,22 @@ function matches(row: MemberRow, words: readonly string[]): boolean {
   return words.every((word) => text.includes(word));
 }
 
+/** Tabs close all the time, so those that are gone must not look like a crashed server. */
+export const isGoneLeaf = ({ role, state }: MemberRow): boolean =>
+  role === 'leaf' && (state === 'dead' || state === 'left');
+
 const roleOf = ({ role, leader }: MemberRow): string => (leader ? `${role}, leader` : role);
 
 function tableRow(row: MemberRow): HTMLElement {
   const name = element('th', '', row.name, element('small', '', roleOf(row)));
   name.scope = 'row';
+  const look = isGoneLeaf(row) ? 'left' : row.state;
   const pairs = row.metadata.map(([key, value]) => element('span', 'pair', element('span', 'soft', `${key}=`), value));
   return element(
     'tr',
     '',
     name,
-    element('td', row.state, sign(row.state), row.state, element('small', '', row.note ?? '')),
+    element('td', look, sign(look), row.state, element('small', '', row.note ?? '')),
     element('td', '', row.address, Object.assign(element('small', '', element('bdi', '', row.id)), { title: row.id })),
     element('td', '', row.version),
     element('td', '', ...row.tags.map((tag) => element('span', 'tag', tag))),

@@ -1,5 +1,5 @@
 /** The dashboard's panels without state: totals, leaders and locks, calls, findings and the timeline. */
-import type { EventRow, FindingRow, Overview, Rows } from '../view.js';
+import type { EventRow, Findings, Overview, Rows } from '../view.js';
 import { at, element, fill, sign, write } from './dom.js';
 import { count } from './format.js';
 
@@ -33,7 +33,10 @@ export function showTotals(overview: Overview, findings: number | undefined): vo
       : ifUsed('Backend', backend && `${count(backend.latencyMs)} ms`)),
     ...ifUsed('Backend errors', backend?.errors),
   ]);
-  write(at('cluster-text'), `${alive} alive, ${suspect} suspect and ${dead} dead. The member table has the details.`);
+  write(
+    at('cluster-text'),
+    `Servers: ${alive} alive, ${suspect} suspect and ${dead} dead. The member table has the details.`,
+  );
 }
 
 /** Shows who leads each election, and who holds each lock. */
@@ -84,8 +87,8 @@ function more({ rows, total }: Rows<unknown>, name: 'p' | 'li'): HTMLElement[] {
   return total > rows.length ? [element(name, 'soft', `${count(total - rows.length)} more are not shown.`)] : [];
 }
 
-/** Shows the doctor's findings. */
-export function showFindings(findings: Rows<FindingRow>): void {
+/** Shows the doctor's findings, and then its notes. */
+export function showFindings(findings: Findings): void {
   const items = findings.rows.map(({ code, members, cause, details, fix }) =>
     element(
       'li',
@@ -101,8 +104,10 @@ export function showFindings(findings: Rows<FindingRow>): void {
       ),
     ),
   );
-  const healthy = element('li', '', sign('alive'), 'No problems found.');
-  fill(at('findings'), items.length > 0 ? [...items, ...more(findings, 'li')] : [healthy]);
+  const notes = findings.notes.rows.map((note) => element('li', '', element('strong', 'word', 'Note'), note));
+  const all = [...items, ...more(findings, 'li'), ...notes, ...more(findings.notes, 'li')];
+  if (findings.outdated) all.unshift(element('li', 'soft', 'The cluster has changed. Checking again …'));
+  fill(at('findings'), all.length > 0 ? all : [element('li', '', sign('alive'), 'No problems found.')]);
 }
 
 /** Shows the timeline, in the reader's time zone. */

@@ -314,7 +314,8 @@ export function createPicture(svg: SVGSVGElement) {
   /** Shows a speech bubble at a member. */
   function say(id: string, text: string) {
     bubbles.get(id)?.group.remove();
-    const short = text.length > BUBBLE_CHARS ? `${text.slice(0, BUBBLE_CHARS - 1)}…` : text;
+    const characters = [...text];
+    const short = characters.length > BUBBLE_CHARS ? `${characters.slice(0, BUBBLE_CHARS - 1).join('')}…` : text;
     const group = bubbleLayer.appendChild(make('g', { class: 'bubble' }));
     const box = group.appendChild(make('rect', { height: '27', rx: '9' }));
     const tip = group.appendChild(make('path', { d: 'M-6 1 0 9 6 1z' }));

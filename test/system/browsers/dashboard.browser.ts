@@ -25,7 +25,12 @@ beforeAll(async () => {
 afterAll(() => browser?.close());
 
 /** Opens a cluster in which every panel shows `text`. */
-async function open(members: MemberInfo[], text = 'nightly', options: BrowserContextOptions = {}) {
+async function open(
+  members: MemberInfo[],
+  text = 'nightly',
+  options: BrowserContextOptions = {},
+  change?: (data: ReturnType<typeof fakeAdmin>['data']) => void,
+) {
   const { admin, data } = fakeAdmin(members);
   const { id } = member(0);
   const held = [{ name: text, holder: id, token: 7, waiting: 2 }];
@@ -34,6 +39,7 @@ async function open(members: MemberInfo[], text = 'nightly', options: BrowserCon
   data.calls = [{ request: text, calls: 1_234_567, failures: { ERR_UNKNOWN_MEMBER: 1200 }, failingAt: [id] }];
   data.findings = [{ code: 'clock-skew', members: [id], message: text, fix: text }];
   data.events = [{ atMs: 0, type: 'suspect', member: id, seenBy: 1, message: text }];
+  change?.(data);
 
   const handler = createHandler(admin, files);
   const app = { loggedIn: true };
@@ -123,6 +129,27 @@ test('marks a failing request until it works again', async () => {
   data.calls = [{ request: 'nightly', calls: 5, failures: {}, failingAt: [] }];
   await expect.poll(cells, SOON).toEqual(['nightly', '–', '5', '0']);
   expect(await total()).toBe('0');
+});
+
+test('dead servers stand out, and three findings are visible', async () => {
+  const tabs = [3, 4].map((n) => member(n, { via: member(0).id, state: 'dead' }));
+  const text = 'A finding takes about two lines, and so does its fix, when they name a member and its address.';
+  const { page } = await open(
+    [member(0), member(1), ...tabs],
+    text,
+    { viewport: { width: 1366, height: 768 } },
+    (data) => {
+      data.earlierDeaths = [member(2, { state: 'dead' })];
+      data.findings = Array(3).fill(data.findings[0]);
+      data.notes = ['request "price" failed'];
+    },
+  );
+  await page.locator('#findings').getByText('request "price" failed').waitFor();
+  await page.locator('#rows').getByText('api-2').waitFor();
+  expect(await page.locator('#totals dd.dead').first().locator('..').textContent()).toBe('Dead1');
+  expect(await page.locator('#rows td.dead').count()).toBe(1);
+  expect((await page.locator('#picture .name').allTextContents()).sort()).toEqual(['api-0', 'api-1', 'api-2']);
+  expect(await page.locator('#doctor .scroll').evaluate((one) => one.scrollHeight - one.clientHeight)).toBe(0);
 });
 
 test('plots rates, and shows why its data is stale', async () => {
