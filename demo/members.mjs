@@ -204,7 +204,7 @@ function beliefText(observer, { name, state, via }, previous, nameOf) {
       if (via) return `${observer} suspects ${name}: its gateway or its connection is gone`;
       return `${observer} suspects ${name}: no response to direct or indirect probes`;
     case 'dead':
-      return `${observer} marks ${name} as dead`;
+      return previous === 'leaving' ? `${observer} sees that ${name} is gone` : `${observer} marks ${name} as dead`;
     case 'leaving':
       return `${observer} sees that ${name} is leaving`;
     default:

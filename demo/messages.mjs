@@ -11,10 +11,13 @@ export const howAreYou = defineRequest(130);
 export const ELECTION = 'demo';
 
 const TEXT_MAX = 200;
+/** Control characters, and those that reverse the text around them. Emoji and many scripts need the other invisible ones. */
+const CONTROLS = /[\p{Cc}\u202a-\u202e\u2066-\u2069]/gu;
+const VISIBLE = /[^\s\p{Cf}]/u;
 
 /** A text for people out of what came from the network: of one line, not too long, and never anything but text. */
 export function textOf(value, otherwise = '') {
   if (typeof value !== 'string') return otherwise;
-  const line = value.replace(/\s+/gu, ' ').replace(/\p{C}/gu, '').trim();
-  return [...line].slice(0, TEXT_MAX).join('') || otherwise;
+  const line = value.replace(/\s+/gu, ' ').replace(CONTROLS, '').trim();
+  return VISIBLE.test(line) ? [...line].slice(0, TEXT_MAX).join('') : otherwise;
 }

@@ -1,6 +1,6 @@
 /**
  * The demo's page on a port of the loopback: its files, and the few things that a page cannot do by the cluster: learn where
- * the gateways are, kill a member, start it again. For those it must come from here and show the token that stands behind
+ * the gateways are and which processes run, kill a member, start it again. For those it must come from here and show the token that stands behind
  * the `#` of the URL, which a browser sends to nobody.
  */
 import { randomBytes, timingSafeEqual } from 'node:crypto';
@@ -15,6 +15,9 @@ const SHARED = fileURLToPath(new URL('../src/dashboard/page/', import.meta.url))
 /** A visitor of each name in turn. */
 const VISITORS = 'Fox Heron Otter Lynx Wren Hare Newt Robin Badger Ibis Seal Finch Marten Swift Toad Crane'.split(' ');
 const COLOURS = ['peach', 'rose', 'lilac', 'mint', 'sky', 'lemon'];
+
+/** An open page asks every second which members run. After this long without that, none is open or reloading. */
+const CLOSED_MS = 10_000;
 
 const SAFETY = {
   'content-security-policy': [
@@ -37,7 +40,7 @@ const SAFETY = {
 /**
  * Serves the page, and tells the members whom to let in.
  *
- * @returns the `url` for people, the `dashboardUrl`, and `close()`.
+ * @returns the `url` for people, the `dashboardUrl`, `isOpen()` for whether a browser shows the page, and `close()`.
  */
 export async function openPage(members) {
   const token = randomBytes(12).toString('base64url');
@@ -76,6 +79,15 @@ export async function openPage(members) {
     return from === origin && shown.length === wanted.length && timingSafeEqual(shown, wanted);
   };
 
+  let closing;
+  const noteOpen = () => {
+    clearTimeout(closing);
+    closing = setTimeout(() => {
+      closing = undefined;
+      members.emit('changed');
+    }, CLOSED_MS);
+  };
+
   let visitors = 0;
   const command = (method, url) => {
     const [, what, name, verb] = url.split('/');
@@ -96,9 +108,14 @@ export async function openPage(members) {
       };
       return [200, 'application/json', JSON.stringify(welcome)];
     }
+    if (method === 'POST' && url === '/running') {
+      noteOpen();
+      const names = members.all.flatMap(({ name, phase }) => (phase === 'stopped' ? [] : name));
+      return [200, 'application/json', JSON.stringify(names)];
+    }
     if (method !== 'POST' || what !== 'members' || !member) return [404];
     if (verb === 'kill') {
-      if (member.phase !== 'running') return [409];
+      if (member.phase === 'stopped') return [409];
       members.kill(member);
       return [204];
     }
@@ -113,7 +130,9 @@ export async function openPage(members) {
   return {
     url: `${origin}/#${token}`,
     dashboardUrl: origin + dashboard,
+    isOpen: () => closing !== undefined,
     close() {
+      clearTimeout(closing);
       server.close();
       server.closeAllConnections();
     },

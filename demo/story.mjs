@@ -68,7 +68,8 @@ export async function story(members, page) {
     const again = members.broadcast(victim);
     await until('the second broadcast to arrive', all(...survivors.map((one) => heard(one, again))));
     console.log(`\n${name} is back with the same id, and its broadcast reached all members.`);
-    const noTabs = () => members.tabs().length === 0;
+    // A tab is no member while it reloads, or while both gateways are down.
+    const noTabs = () => members.tabs().length === 0 && !page.isOpen();
     if (!noTabs()) {
       console.log(`The demo keeps running until the last tab is closed: ${url}\n`);
       await untilHolds(members, 'the tabs to close', noTabs, interrupted.signal);

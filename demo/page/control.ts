@@ -1,4 +1,4 @@
-/** What a page asks the demo's own process for, because no cluster can do it: who the gateways are, kill, start again. */
+/** What a page asks the demo's own process for, because no cluster can do it: who the gateways are, who runs, kill, start again. */
 
 /** What a visitor is told. */
 export interface Welcome {
@@ -13,6 +13,9 @@ export interface Welcome {
 }
 
 const RETRY_MS = 500;
+const WATCH_MS = 1000;
+
+const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 const post = (path: string) =>
   fetch(path, { method: 'POST', headers: { authorization: `Bearer ${location.hash.slice(1)}` } });
@@ -24,14 +27,30 @@ export async function visit(): Promise<Welcome> {
     if (response?.ok) return response.json();
     if (response?.status === 403)
       throw new Error('Open the full URL that the demo printed, including the part after #.');
-    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    await sleep(RETRY_MS);
+  }
+}
+
+/**
+ * Follows which of the demo's processes run. The cluster cannot tell this to a tab that has no gateway.
+ * @param show - gets their names whenever these change, or `undefined` when the demo has ended.
+ */
+export async function watchRunning(show: (names: string[] | undefined) => void): Promise<never> {
+  let before: string | undefined;
+  for (;;) {
+    const names = await post('/running')
+      .then((response): Promise<string[]> => response.json())
+      .catch(() => undefined);
+    if (String(names) !== before) show(names);
+    before = String(names);
+    await sleep(WATCH_MS);
   }
 }
 
 /** Kills a member of the demo or starts it again. @returns what went wrong, in words. */
 export async function command(name: string, verb: 'kill' | 'start'): Promise<string | undefined> {
   const response = await post(`/members/${name}/${verb}`).catch(() => undefined);
-  if (!response) return 'The demo is no longer running.';
+  if (!response) return 'The demo has ended.';
   if (response.status === 409) return verb === 'kill' ? `${name} is not running.` : `${name} is already running.`;
   return response.ok ? undefined : `The demo rejected the request (HTTP ${response.status}).`;
 }

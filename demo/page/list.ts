@@ -7,12 +7,22 @@ interface Actions {
   start(person: Person): void;
 }
 
+/** What the list needs to know besides the members. */
+interface Situation {
+  nameOf(id: string): string;
+  /** This tab is at a gateway. */
+  connected: boolean;
+  /** The servers whose process runs. Absent when the demo has ended. */
+  running: readonly string[] | undefined;
+}
+
 /** Makes the list; rows keep their elements, so that the focus stays where it is. */
 export function createList(list: HTMLUListElement, actions: Actions) {
   const rows = new Map<string, ReturnType<typeof createRow>>();
 
   function createRow(first: Person) {
     let person = first;
+    let runs = true;
     const element = document.createElement('li');
     element.innerHTML = `
       <svg class="portrait" viewBox="-32 -30 64 60" aria-hidden="true"><g><use class="state-sign" x="19" y="-17"/></g></svg>
@@ -28,36 +38,39 @@ export function createList(list: HTMLUListElement, actions: Actions) {
     const button = (act: () => void) => {
       const made = buttons.appendChild(document.createElement('button'));
       made.type = 'button';
-      made.addEventListener('click', act);
+      // The second click of a double click must not restart what the first has killed.
+      made.addEventListener('click', ({ detail }) => detail < 2 && act());
       return made;
     };
     const ask = person.mine ? undefined : button(() => actions.ask(person));
-    const power = person.kind === 'tab' ? undefined : button(() => actions[isUp(person) ? 'kill' : 'start'](person));
+    const power = person.kind === 'tab' ? undefined : button(() => actions[runs ? 'kill' : 'start'](person));
     return {
       element,
-      update(next: Person, nameOf: (id: string) => string, isCurrent: boolean) {
+      update(next: Person, { nameOf, connected, running }: Situation) {
         person = next;
+        runs = running?.includes(person.name) ?? false;
         element.className = `${person.kind} ${person.state} colour-${person.colour}${person.mine ? ' mine' : ''}`;
         write(name, person.name);
         write(kind, kindText(person, nameOf));
-        write(word, stateText(person, isCurrent));
+        write(word, stateText(person, connected));
         write(mood, person.state === 'alive' && person.mood ? `(mood: ${person.mood})` : '');
         find('.state-sign').setAttribute('href', `#sign-${person.state === 'unknown' ? 'dead' : person.state}`);
         const portrait = find<SVGGElement>('.portrait g');
         if (portrait.childElementCount === 1) portrait.prepend(bodyOf(person));
         label(ask, 'Ask', person.name);
-        label(power, isUp(person) ? 'Kill' : 'Restart', person.name);
-        if (ask) ask.disabled = person.state !== 'alive' || !isCurrent;
+        label(power, runs ? 'Kill' : 'Restart', person.name);
+        if (ask) ask.disabled = person.state !== 'alive' || !connected;
+        if (power) power.disabled = !running;
       },
     };
   }
 
   return {
-    show(people: readonly Person[], nameOf: (id: string) => string, isCurrent: boolean) {
+    show(people: readonly Person[], situation: Situation) {
       for (const [i, person] of people.entries()) {
         const row = rows.get(person.id) ?? createRow(person);
         rows.set(person.id, row);
-        row.update(person, nameOf, isCurrent);
+        row.update(person, situation);
         if (list.children[i] !== row.element) list.insertBefore(row.element, list.children[i] ?? null);
       }
       for (const [id, { element }] of rows) {
@@ -68,8 +81,6 @@ export function createList(list: HTMLUListElement, actions: Actions) {
     },
   };
 }
-
-const isUp = ({ state }: Person) => state === 'alive';
 
 function bodyOf({ kind }: Person): Element {
   const body = document.createElementNS('http://www.w3.org/2000/svg', 'use');

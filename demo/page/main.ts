@@ -2,12 +2,13 @@
 import { type ClusterEvent, createCluster, type Message } from 'isogossip';
 import { createElection } from 'isogossip/election';
 import { webSocketTransport } from 'isogossip/transport/websocket';
+import { fill, write } from '../../src/dashboard/page/dom.js';
 import { createPicture } from '../../src/dashboard/page/picture.js';
 import { chat, ELECTION, howAreYou, textOf } from '../messages.mjs';
-import { command, visit, type Welcome } from './control.js';
+import { command, visit, type Welcome, watchRunning } from './control.js';
 import { createList } from './list.js';
 import { COLOURS, everybody, type Person, personOf, stateText } from './people.js';
-import { type Line, wordsFor } from './words.js';
+import { adviceFor, type Line, wordsFor } from './words.js';
 
 const LINES_MAX = 200;
 const ASK_MS = 3000;
@@ -41,6 +42,7 @@ function showChat(from: Person, text: string, how: string): void {
   const who = document.createElement('strong');
   who.textContent = `${from.mine ? 'You' : from.name}${how}`;
   const words = document.createElement('span');
+  words.dir = 'auto';
   words.textContent = text;
   line.append(who, words);
   addLine(at('chat'), line);
@@ -56,6 +58,7 @@ async function run(welcome: Welcome): Promise<void> {
 
   let leaderId: string | undefined;
   let people: Person[] = [];
+  let running: string[] | undefined = welcome.members.map(({ name }) => name);
   /** Members as they were in the last event about them. */
   const told = new Map<string, Person>();
   const byId = (id: string) => people.find((person) => person.id === id);
@@ -92,30 +95,39 @@ async function run(welcome: Welcome): Promise<void> {
   function show(): void {
     people = everybody(cluster, welcome, leaderId);
     const { name, via } = me();
-    const connected = cluster.status === 'connected';
+    const connected = cluster.status === 'connected' && running !== undefined;
     document.body.classList.toggle('offline', !connected);
     const drawn = people.filter(({ state }) => state !== 'unknown');
     const role = ({ kind, leader }: Person) => (kind === 'tab' ? '' : `${leader ? 'leader' : kind}, `);
     picture.show(drawn.map((person) => ({ ...person, caption: role(person) + stateText(person, connected) })));
-    list.show(people, nameOf, connected);
+    list.show(people, { nameOf, connected, running });
     at('me').textContent = `You are ${name}.`;
     document.title = `${name}: isogossip, live`;
     status.dataset.state = connected ? 'connected' : 'waiting';
     const text = connected ? `Connected via ${nameOf(via ?? '')}` : via ? 'Reconnecting …' : 'Connecting …';
-    if (status.textContent !== text) status.textContent = text;
+    write(status, running ? text : 'The demo has ended');
+    write(
+      at('advice'),
+      adviceFor(
+        welcome.members,
+        running,
+        people.some(({ leader }) => leader),
+      ),
+    );
     const alive = people.filter((person) => person.state === 'alive');
     at('cluster-text').textContent =
       `${alive.length} members alive; the Members list has the same information as text.`;
     showReceivers();
   }
 
+  /** Only the user changes the receiver. One that is gone stays chosen, so that a private message never goes to all. */
   function showReceivers(): void {
     const select = at<HTMLSelectElement>('to');
-    const wanted = people.filter(({ mine, state }) => !mine && state === 'alive');
     const chosen = select.value;
-    const options = wanted.map(({ id, name }) => new Option(name, id, false, id === chosen));
-    select.replaceChildren(new Option('everybody', ''), ...options);
-    select.value = wanted.some(({ id }) => id === chosen) ? chosen : '';
+    const options = others().map((id) => new Option(nameOf(id), id));
+    if (chosen && !others().includes(chosen)) options.push(new Option(`${nameOf(chosen)} (not here)`, chosen));
+    fill(select, [new Option('everybody', ''), ...options]);
+    select.value = chosen;
   }
 
   let wasAway = false;
@@ -151,13 +163,18 @@ async function run(welcome: Welcome): Promise<void> {
     const text = textOf(input.value);
     if (!text) return;
     const to = at<HTMLSelectElement>('to').value;
+    const isGone = to !== '' && !others().includes(to);
+    write(at('unsent'), isGone ? `Not sent: ${nameOf(to)} is not here. Wait, or choose somebody else.` : '');
+    if (isGone) return;
     picture.travel(to ? 'direct' : 'broadcast', cluster.id, to ? [to] : others());
     picture.say(cluster.id, text);
     showChat(me(), text, to ? ` to ${nameOf(to)} alone` : '');
-    if (to) cluster.send(to, chat, { text }).catch((error) => note(['note', `Not sent: ${error.message}`]));
-    else cluster.broadcast(chat, { text });
+    const sent = to ? cluster.send(to, chat, { text }) : cluster.broadcast(chat, { text });
+    sent.catch((error) => write(at('unsent'), `"${text}" was not sent: ${error.message}`));
     input.value = '';
   });
+
+  at('say').addEventListener('input', () => write(at('unsent'), ''));
 
   const about = at<HTMLFormElement>('about');
   const [name, mood] = [at<HTMLInputElement>('name'), at<HTMLInputElement>('mood')];
@@ -172,6 +189,10 @@ async function run(welcome: Welcome): Promise<void> {
 
   told.set(cluster.id, me());
   show();
+  void watchRunning((names) => {
+    running = names;
+    show();
+  });
 
   // The three servers vote. A tab only observes.
   const election = await createElection(cluster, { name: ELECTION, voters: welcome.members.map(({ id }) => id) });

@@ -41,9 +41,12 @@ export function personOf(member: Member, cluster: Cluster, welcome: Welcome, lea
   };
 }
 
-/** Everybody to be shown: the demo's own members first, known to the cluster or not, then the tabs by name. */
+/** Everybody to be shown: the demo's own members first, known to the cluster or not, then the open tabs by name. */
 export function everybody(cluster: Cluster, welcome: Welcome, leaderId: string | undefined): Person[] {
-  const known = cluster.members().map((member) => personOf(member, cluster, welcome, leaderId));
+  const known = cluster
+    .members()
+    .map((member) => personOf(member, cluster, welcome, leaderId))
+    .filter(({ kind, mine, state }) => kind !== 'tab' || mine || state !== 'dead');
   const missing = welcome.members
     .filter(({ id }) => !known.some((person) => person.id === id))
     .map(({ id, name, gateway }): Person => {

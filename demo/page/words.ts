@@ -1,5 +1,6 @@
-/** Changes of the membership in plain words. */
+/** The state of the demo, and changes of the membership, in plain words. */
 import type { ClusterEvent } from 'isogossip';
+import type { Welcome } from './control.js';
 import type { Person, State } from './people.js';
 
 /** A line of the log: its sign and its words. */
@@ -28,6 +29,8 @@ export function wordsFor(
       else lines.push(['alive', `${name} is back (was ${event.previous})`]);
       break;
     case 'state':
+      // A member that has left ends as dead, which is no news.
+      if (event.previous === 'leaving' || event.previous === 'unknown') break;
       // That we are back is told as `resumed`.
       if (!mine || now.state !== 'alive') lines.push(stateLine(now, event.previous, nameOf));
       break;
@@ -35,7 +38,8 @@ export function wordsFor(
       lines.push(['leaving', `${name} left gracefully`]);
       break;
     case 'removed':
-      if (event.previous !== 'leaving') lines.push(['note', `${name} was removed from the member list`]);
+      if (kind !== 'tab' && event.previous !== 'leaving')
+        lines.push(['note', `${name} was removed from the member list`]);
       break;
     case 'resumed':
       // A second event for one outage only corrects `missedMs`: the former gateway did not pass on its messages.
@@ -74,4 +78,24 @@ function stateLine({ name, kind, via, state, mine }: Person, previous: string, n
     default:
       return [state, `${name} is ${state} again (was ${previous})`];
   }
+}
+
+/**
+ * Tells why the tab has no gateway or the cluster no leader, and what to do. Empty if there is nothing to do.
+ *
+ * @param running - the servers whose process runs; absent when the demo has ended
+ */
+export function adviceFor(
+  servers: Welcome['members'],
+  running: readonly string[] | undefined,
+  hasLeader: boolean,
+): string {
+  if (!running) return 'All servers have exited. Run npm start again, and open the URL that it prints.';
+  const stopped = servers.filter(({ name }) => !running.includes(name));
+  const restart = `Restart ${stopped.map(({ name }) => name).join(' and ')}.`;
+  if (servers.every((server) => !server.gateway || stopped.includes(server)))
+    return `No gateway is running. ${restart}`;
+  if (hasLeader || stopped.length === 0) return '';
+  if (running.length < 2) return `Nobody leads: an election needs two of the three servers. ${restart}`;
+  return `Nobody leads yet. If two servers were down at once, their votes are lost, and all three must run. ${restart}`;
 }

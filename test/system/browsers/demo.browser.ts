@@ -177,6 +177,40 @@ test('all themes and widths pass layout, CSP and axe checks', async () => {
   }
 }, 120_000);
 
+test('a private message to a reloaded tab goes to nobody', async () => {
+  const browser = await browsers.chromium();
+  try {
+    const options = { reducedMotion: 'reduce' } as const;
+    const [sender, receiver] = [await browser.newPage(options), await browser.newPage(options)];
+    for (const tab of [sender, receiver]) await tab.goto(page.url);
+    await receiver.getByText('Connected via').waitFor();
+    await receiver.getByLabel('Name').fill('Confidant');
+    await receiver.getByLabel('Name').press('Enter');
+    const [to, message] = [sender.getByLabel('To', { exact: true }), sender.getByLabel('Message')];
+    await to.selectOption({ label: 'Confidant' });
+    await message.fill('a secret');
+    await receiver.reload();
+
+    const row = sender.getByRole('region', { name: 'Members' }).getByRole('listitem').filter({ hasText: 'Confidant' });
+    await row.waitFor({ state: 'detached' });
+    const events = await sender.getByRole('log', { name: 'Events' }).innerText();
+    expect(events.match(/Confidant (left|is dead)/g)).toEqual(['Confidant left']);
+    await message.press('Enter');
+    await sender.getByText('Not sent: Confidant is not here').waitFor();
+    expect(await message.inputValue()).toBe('a secret');
+
+    // A sender's broadcasts arrive in order, so the secret would come before this one.
+    await to.selectOption('');
+    await message.fill('no secret');
+    await message.press('Enter');
+    const heard = () => members.all[2]?.heard;
+    await expect.poll(heard, { timeout: SEE_MS }).toContain('no secret');
+    expect(heard()).not.toContain('a secret');
+  } finally {
+    await browser.close();
+  }
+}, 120_000);
+
 test('a laptop shows the chat input, a failover and the dashboard', async () => {
   const browser = await browsers.chromium();
   try {
@@ -212,3 +246,23 @@ test('the page reports a missing token', async () => {
     await browser.close();
   }
 });
+
+// The last test, because it ends the demo.
+test('without a gateway, the page restarts one and shows the end', async () => {
+  const browser = await browsers.chromium();
+  try {
+    const tab = await browser.newPage({ reducedMotion: 'reduce' });
+    await tab.goto(page.url);
+    await tab.getByText('Connected via').waitFor();
+    for (const member of members.running()) if (member.gateway) members.kill(member);
+    await tab.getByText('No gateway is running').waitFor();
+    await tab.getByRole('button', { name: 'Restart Ada' }).click();
+    await tab.getByRole('button', { name: 'Kill Ada' }).waitFor();
+    await tab.getByText('Connected via Ada').waitFor();
+    await tab.getByText(/^Nobody leads.* Restart Ben/).waitFor();
+    page.close();
+    await tab.getByRole('status').getByText('The demo has ended').waitFor();
+  } finally {
+    await browser.close();
+  }
+}, 120_000);

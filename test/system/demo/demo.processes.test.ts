@@ -77,7 +77,7 @@ test('the story: start, broadcast, kill, suspicion, death, failover, return, end
   await untilGone(processes(text));
 });
 
-test('the end of the story waits for the tabs that are open', { timeout: TEST_MS }, async () => {
+test('the end of the story waits for open and reloading tabs', { timeout: TEST_MS }, async () => {
   const demo = startDemo();
   await demo.waitFor(/All members know each other/);
   const url = new URL(/http:\/\/\S+/.exec(demo.text())?.[0] as string);
@@ -88,9 +88,15 @@ test('the end of the story waits for the tabs that are open', { timeout: TEST_MS
   const tab = await createCluster({ transport: webSocketTransport({ gateways, ticket }), metadata: { name } });
   await demo.waitFor(/The demo keeps running until the last tab is closed/);
   expect(demo.text()).toMatch(new RegExp(`discovers ${name}, a tab connected via (Ada|Ben)`));
+
+  // What the page does while it is open.
+  const watch = () => fetch(new URL('/running', url), { method: 'POST', headers });
+  await watch();
   await tab.leave();
+  await expect.poll(() => watch().then(demo.text), { timeout: 45_000 }).toContain(`sees that ${name} is leaving`);
+  expect(await (await watch()).json()).toEqual(['Ada', 'Ben', 'Cleo']);
+  expect(demo.text()).not.toContain('The demo is over');
   expect(await demo.ended, demo.text()).toBe(0);
-  expect(demo.text()).toContain(`sees that ${name} is leaving`);
 });
 
 test.each(some(['SIGKILL', 'SIGTERM'] as const))(

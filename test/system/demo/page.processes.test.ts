@@ -1,7 +1,7 @@
 /** Tests the demo's page over HTTP: what it accepts and refuses, and that each visitor becomes a member. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { createMembers } from '../../../demo/members.mjs';
-import { chat, howAreYou } from '../../../demo/messages.mjs';
+import { chat, howAreYou, textOf } from '../../../demo/messages.mjs';
 import { openPage } from '../../../demo/page.mjs';
 import { type Cluster, createCluster } from '../../../src/index.js';
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
@@ -64,6 +64,7 @@ test.each([
 ])('nobody is killed %s', async (_how, headers) => {
   expect((await post('/members/Cleo/kill', headers())).status).toBe(403);
   expect((await post('/visitors', headers())).status).toBe(403);
+  expect((await post('/running', headers())).status).toBe(403);
 });
 
 test('serves the dashboard only under its secret path', async () => {
@@ -85,6 +86,13 @@ test('a visitor joins through a gateway and gets responses', async () => {
   const answer = await tab.request(cleo, howAreYou, null);
   expect(answer.text).toMatch(/^mood: fresh; process \d+/);
 }, 60_000);
+
+test('a text keeps its joiners, and loses control characters', () => {
+  for (const text of ['👨\u200d👩\u200d👧', 'می\u200cخواهم', '🏴\u{e0067}\u{e0062}\u{e007f}'])
+    expect(textOf(text)).toBe(text);
+  expect(textOf(' a\u001b\u202eb\nc ')).toBe('ab c');
+  expect(textOf('\u200d \u200b', 'nothing')).toBe('nothing');
+});
 
 test('two visitors get different names and gateway orders', async () => {
   const [one, other] = [await openTab(), await openTab()];
