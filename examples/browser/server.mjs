@@ -18,6 +18,8 @@ const { outputFiles } = await build({
 });
 const library = (name) => readFile(new URL(name, import.meta.resolve('isogossip/browser')));
 const files = {
+  '/': ['text/html', () => readFile(here('index.html'))],
+  '/style.css': ['text/css', () => readFile(here('style.css'))],
   '/isogossip.js': ['text/javascript', () => library('isogossip.browser.js')],
   '/isogossip.complete.js': ['text/javascript', () => library('isogossip.complete.js')],
   '/client/': ['text/html', () => readFile(here('client/index.html'))],
@@ -28,9 +30,11 @@ const files = {
   '/bundled/app.js': ['text/javascript', () => outputFiles[0].contents],
 };
 async function servePage({ url }, response) {
-  const [type, read] = files[url] ?? [];
+  const [path] = url.split('?');
+  if (files[`${path}/`]) return response.writeHead(302, { location: `${path}/` }).end();
+  const [type, read] = files[path] ?? [];
   response.writeHead(read ? 200 : 404, { 'content-type': type ?? 'text/plain' });
-  response.end(read ? await read() : 'not found: try /client/, /plain/ or /bundled/\n');
+  response.end(read ? await read() : 'not found: / lists the pages\n');
 }
 
 // Maps tickets to users. These are public, so replace them with your own sessions.
@@ -64,6 +68,10 @@ cluster.handle(title, () => 'the server');
 
 const http = createServer(withShutdown(server, servePage));
 server.attach(http);
+http.once('error', (error) => {
+  console.error(`${error.message}; set PORT to another port`);
+  process.exit(1);
+});
 http.listen(Number(process.env.PORT ?? 8080), '127.0.0.1', () => {
   for (const page of ['client', 'plain', 'bundled']) console.log(`http://127.0.0.1:${http.address().port}/${page}/`);
 });

@@ -19,6 +19,7 @@ async function ask(member: Member) {
 }
 
 function show() {
+  document.querySelector('#state')?.replaceChildren(cluster.status === 'connected' ? 'connected' : 'not connected');
   const rows = cluster.members().map((member) => {
     const row = document.createElement('tr');
     for (const text of [member.metadata.name, member.state, answers.get(member.id) ?? document.title]) {

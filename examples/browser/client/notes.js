@@ -5,24 +5,32 @@ const note = defineMessage('note');
 const client = connect('/gossip');
 
 function add(text) {
-  element('notes').append(Object.assign(document.createElement('li'), { textContent: text }));
+  const item = Object.assign(document.createElement('li'), { textContent: text });
+  element('notes').append(item);
   if (element('notes').children.length > 50) element('notes').firstChild.remove();
+  return item;
 }
 
 const board = await client.subscribe('board', { presence: true });
 board.on(note, ({ data }) => add(data));
+board.on('gap', () => add('(notes may be missing here)'));
 
-const showCount = () => (element('state').textContent = `Tabs on this page: ${board.users().size}`);
-board.on('presence', showCount);
-showCount();
+function showState() {
+  element('state').textContent = board.receiving ? `Tabs on this page: ${board.users().size}` : 'not connected';
+}
+board.on('presence', showState);
+board.on('receiving', showState);
+showState();
 
 element('form').addEventListener('submit', (event) => {
   event.preventDefault();
   const { value } = element('text');
   element('text').value = '';
-  // A subscription does not receive its own messages.
+  // A subscription does not receive its own messages, and `publish` waits while the tab is not connected.
+  const item = add(`${value} (waiting)`);
   board.publish(note, value).then(
-    () => add(value),
-    (error) => add(`not sent: ${error.message}`),
+    () => (item.textContent = value),
+    (error) => (item.textContent = `${value} (failed: ${error.message})`),
   );
 });
+element('add').disabled = false;

@@ -1,10 +1,7 @@
 import { createCluster, defineMessage, defineRequest, deflate, webSocketTransport } from '/isogossip.complete.js';
 
 const element = (id) => document.getElementById(id);
-const list = (id, items) =>
-  element(id).replaceChildren(
-    ...items.map((item) => Object.assign(document.createElement('li'), { textContent: item })),
-  );
+const item = (text) => Object.assign(document.createElement('li'), { textContent: text });
 
 element('ticket').value = sessionStorage.getItem('ticket') ?? '';
 const name = `page ${Math.floor(Math.random() * 1000)}`;
@@ -17,20 +14,23 @@ const cluster = await createCluster({
 const nameOf = ({ user, metadata }) => user ?? `guest ${metadata.name}`;
 
 const chat = defineMessage('chat');
-let lines = [];
-const say = (who, text) => {
-  lines = [...lines.slice(-49), `${who}: ${text}`];
-  list('chat', lines);
-};
+function say(who, text) {
+  const line = item(`${who}: ${text}`);
+  element('chat').append(line);
+  if (element('chat').children.length > 50) element('chat').firstChild.remove();
+  return line;
+}
 cluster.on(chat, ({ data, from }) => say(nameOf(from), data));
 cluster.on('gap', () => say('warning', 'messages may be missing'));
 cluster.handle(defineRequest('title'), () => document.title);
 element('form').addEventListener('submit', (event) => {
   event.preventDefault();
   const { value } = element('text');
+  const mark = document.createTextNode(' (waiting)');
+  say(nameOf(cluster.self), value).append(mark);
   cluster.broadcast(chat, value).then(
-    () => say(nameOf(cluster.self), value),
-    (error) => say('not sent', error.message),
+    () => mark.remove(),
+    (error) => mark.replaceWith(` (failed: ${error.message})`),
   );
   element('text').value = '';
 });
@@ -44,9 +44,8 @@ element('ticket').addEventListener('change', () => {
 
 const show = () => {
   element('state').textContent = cluster.status === 'connected' ? `I am ${nameOf(cluster.self)}` : 'not connected';
-  list(
-    'members',
-    cluster.members().map(({ metadata, state }) => `${metadata.name}: ${state}`),
+  element('members').replaceChildren(
+    ...cluster.members().map(({ metadata, state }) => item(`${metadata.name}: ${state}`)),
   );
 };
 cluster.on('change', show);

@@ -1,8 +1,9 @@
 /** The unmodified browser example, with its server as a process and its pages in Chromium. */
-import { spawn } from 'node:child_process';
+import { execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import type { Browser, Page } from 'playwright';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { browsers } from './site.js';
@@ -107,8 +108,49 @@ test('a leaf shows a refused login, and then logs in', async () => {
   await sees(status, /^I am guest/);
 });
 
-test('Ctrl-C ends the server while pages are open', async () => {
+test('each listed page is dark and fits a phone', async () => {
+  const page = await browser.newPage({ colorScheme: 'dark', viewport: { width: 360, height: 700 } });
+  await page.goto(new URL('/', server.lines[0]).href);
+  const links = await page.getByRole('link').evaluateAll((all) => all.map((link) => (link as HTMLAnchorElement).href));
+  expect(links).toEqual(server.lines.slice(0, 3));
+  const long = `https://example.com/${'x'.repeat(150)}`;
+  for (const link of links) {
+    await page.goto(link.slice(0, -1));
+    await page
+      .getByRole('status')
+      .getByText(/^(Tabs|I am|connected)/)
+      .waitFor();
+    await page.getByRole('textbox').fill(long);
+    await page.getByRole('textbox').press('Enter');
+    await page.getByText(long).first().waitFor();
+    const look = await page.evaluate(() => ({
+      ink: getComputedStyle(document.body).color,
+      width: document.documentElement.scrollWidth,
+      small: [...document.querySelectorAll('input, select, button')].filter(
+        (one) => one.getBoundingClientRect().height < 44,
+      ).length,
+    }));
+    expect(look, link).toEqual({ ink: 'rgb(255, 255, 255)', width: 360, small: 0 });
+  }
+  await page.close();
+});
+
+test('a port in use gets one clear line', async () => {
+  const env = { ...process.env, PORT: new URL(server.lines[0] ?? '').port };
+  await expect(promisify(execFile)(process.execPath, [SERVER], { env })).rejects.toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/^.*already in use.*set PORT to another port\n$/),
+  });
+});
+
+test('Ctrl-C ends the server, and a note then waits', async () => {
+  const page = await open(server.lines[0] ?? '');
+  await page.getByText('Tabs on this page').waitFor();
   const exited = once(server.child, 'exit');
   server.child.kill('SIGINT');
   expect(await exited).toEqual([0, null]);
+  await page.getByRole('status').getByText('not connected').waitFor();
+  await page.getByLabel('Add a note').fill('buy milk');
+  await page.getByRole('button', { name: 'Add' }).click();
+  await page.getByRole('listitem').getByText('buy milk (waiting)').waitFor();
 });
