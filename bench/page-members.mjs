@@ -86,6 +86,13 @@ function betweenServers(rows) {
   );
 }
 
+function stores(rows) {
+  return paragraphs(
+    'The table compares CPU time, with values of about 100 bytes. A store reads its local copy, while Redis needs a round trip, and both ends count. A first sync is compared with loading a hash into a `Map`. For shared state only the server counts, and Socket.IO emits the whole map as one event.',
+    ratioTable(rows),
+  );
+}
+
 function transfers(rows) {
   return paragraphs(
     "The table compares the time to transfer the same data in messages or chunks of 16 kB. Unless a row names another link, it has 100 Mbit/s and a round trip of 100 ms. Plain TCP does not encrypt, and streams are compared with isogossip's own `send()`.",
@@ -145,6 +152,7 @@ export function members(figures) {
     largePayloads(figures),
     section('Messages between servers', figures.servers, betweenServers),
     section('Long links and streams', [...(figures.longLink ?? []), ...(figures.streams ?? [])], transfers),
+    section('Stores and shared state', figures.stores, stores),
     section('Locks', figures.locks, locks),
     section('One user against the others', figures.oneUser, oneUser),
     section('Scale', figures.growth, growth),

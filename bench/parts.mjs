@@ -25,6 +25,7 @@ import { RUNS } from './ratios.mjs';
 import { measureRequests } from './requests.mjs';
 import { measureScale } from './scale.mjs';
 import { measureServers } from './servers.mjs';
+import { measureStores } from './stores.mjs';
 import { measureStreams } from './streams.mjs';
 import * as tables from './tables.mjs';
 
@@ -114,6 +115,13 @@ export const PARTS = {
     needs: ['namespace', 'npm'],
     full: { runs: RUNS, turns: 9, warmMessages: 12_000 },
     quick: { turns: 1, warmMessages: 500 },
+  },
+  stores: {
+    measure: measureStores,
+    table: tables.comparisonTable,
+    needs: ['namespace', 'npm'],
+    full: { runs: RUNS, sizes: [10_000, 100_000], sharedKeys: 10_000, turns: 3, turnMs: 100 },
+    quick: { sizes: [1000], sharedKeys: 1000, turns: 1, turnMs: 20 },
   },
   longLink: {
     measure: measureLongLink,

@@ -9,6 +9,15 @@ export const CLIENT_PORT = 8080;
 export const TEXT = 'x'.repeat(100);
 export const KEY = '07'.repeat(32);
 
+/** A value of about 100 bytes. */
+export const userRecord = (id) => ({
+  id,
+  name: `user ${id}`,
+  email: `user${id}@example.org`,
+  score: id / 2,
+  tags: ['a', 'b'],
+});
+
 /** Imports a file of the built package, or of the build in the folder `dist`. */
 export const built = (file, dist = '../../dist') => import(`${dist}/${file}.js`);
 

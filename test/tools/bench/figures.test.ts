@@ -75,6 +75,15 @@ test('large payloads are shown with their own commit', () => {
   expect(pageOf(renew(before, { ...report, idle: before.idle }))).not.toContain('this section are of');
 });
 
+test('stores get a section once they have figures', () => {
+  const stores = [1, 2, 3].map(() => ({ what: 'first sync', peer: 'Redis', mustAgree: true, ratios: [2] }));
+  const pageOf = (figures: typeof before) =>
+    generatedFiles(figures, (path) => readFileSync(path, 'utf8'))['docs/performance.md'];
+  expect(pageOf(before)).not.toContain('## Stores');
+  const report = { date: '2026-01-01', machine, kinds: [], stores };
+  expect(pageOf(renew(before, report))).toMatch(/## Stores[^#]*\| first sync \| \*\*2.00\*\* \|/);
+});
+
 test('optional parts of a report are not saved', () => {
   expect(renew(before, { date: '2026-01-02', machine, kinds: [], durable: [{ entries: 1 }] })).toEqual(before);
 });
