@@ -29,23 +29,7 @@ export function aesGcm(keys: readonly Uint8Array[]): KeyedCipher {
   const { keyring, sealing, entries } = createKeyring(keys, {
     cipher: 'aes-gcm',
     keyBytes: [16, 24, 32],
-    prepare: (key) => {
-      let imported: Promise<CryptoKey> | undefined;
-      return async () => {
-        if (!globalThis.crypto?.subtle)
-          throw new GossipError('ERR_KEY', 'aes-gcm: this runtime has no WebCrypto; use HTTPS in a page, or secretbox');
-        imported ??= crypto.subtle
-          .importKey('raw', owned(key), 'AES-GCM', false, ['encrypt', 'decrypt'])
-          .catch((cause): never => {
-            throw toGossipError(
-              cause,
-              'ERR_KEY',
-              `aes-gcm: this runtime does not support keys of ${key.length} bytes: `,
-            );
-          });
-        return imported;
-      };
-    },
+    prepare,
   });
   const parameters = (iv: Uint8Array<ArrayBuffer>, associatedData: Uint8Array) => ({
     name: 'AES-GCM',
@@ -66,14 +50,14 @@ export function aesGcm(keys: readonly Uint8Array[]): KeyedCipher {
     // Source: NIST SP 800-38D, 8.3, for random nonces of 96 bits.
     sealsMax: 2 ** 32,
     keyring,
-    webCryptoState: { check: async () => entries()[0]?.prepared(), running },
+    webCryptoState: { check: async () => entries()[0]?.prepared.load(), running },
     seal: tracked(async (plaintext, associatedData) => {
       // Read before the first await, so that a later key change does not affect this call.
       const prepared = sealing();
       const iv = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
       const how = parameters(iv, associatedData);
-      const input = owned(plaintext);
-      const key = await prepared();
+      const input = owned(plaintext, !!prepared.imported);
+      const key = prepared.imported ?? (await prepared.load());
       const ciphertext = await crypto.subtle.encrypt(how, key, input);
       const sealed = new Uint8Array(NONCE_BYTES + ciphertext.byteLength);
       sealed.set(iv);
@@ -81,11 +65,14 @@ export function aesGcm(keys: readonly Uint8Array[]): KeyedCipher {
       return sealed;
     }),
     open: tracked(async (sealed, associatedData) => {
-      const input = owned(sealed);
+      const all = entries();
+      // A second key is tried only after the first has failed.
+      const input = owned(sealed, all.length === 1 && !!all[0]?.prepared.imported);
       const how = parameters(input.subarray(0, NONCE_BYTES), associatedData);
-      for (const { prepared } of entries()) {
+      for (const { prepared } of all) {
         try {
-          return new Uint8Array(await crypto.subtle.decrypt(how, await prepared(), input.subarray(NONCE_BYTES)));
+          const key = prepared.imported ?? (await prepared.load());
+          return new Uint8Array(await crypto.subtle.decrypt(how, key, input.subarray(NONCE_BYTES)));
         } catch {
           // Wrong key or truncated input. WebCrypto deliberately gives no details.
         }
@@ -95,7 +82,40 @@ export function aesGcm(keys: readonly Uint8Array[]): KeyedCipher {
   };
 }
 
-/** A copy, so that the caller may reuse its buffer while WebCrypto still waits for its key. */
-function owned(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
-  return new Uint8Array(bytes);
+/** A key, which is imported at its first use. */
+interface WebKey {
+  imported?: CryptoKey;
+  load(): Promise<CryptoKey>;
+}
+
+function prepare(bytes: Uint8Array): WebKey {
+  let importing: Promise<CryptoKey> | undefined;
+  const key: WebKey = {
+    async load() {
+      if (!globalThis.crypto?.subtle)
+        throw new GossipError('ERR_KEY', 'aes-gcm: this runtime has no WebCrypto; use HTTPS in a page, or secretbox');
+      importing ??= crypto.subtle
+        .importKey('raw', owned(bytes), 'AES-GCM', false, ['encrypt', 'decrypt'])
+        .catch((cause): never => {
+          throw toGossipError(
+            cause,
+            'ERR_KEY',
+            `aes-gcm: this runtime does not support keys of ${bytes.length} bytes: `,
+          );
+        });
+      key.imported = await importing;
+      return key.imported;
+    },
+  };
+  return key;
+}
+
+/**
+ * Bytes that stay intact when the caller reuses its buffer. WebCrypto copies them as it is called, so they need no
+ * other copy if they are `isUsedAtOnce`. It refuses shared and resizable buffers.
+ */
+function owned(bytes: Uint8Array, isUsedAtOnce = false): Uint8Array<ArrayBuffer> {
+  const { buffer } = bytes;
+  const isPlain = buffer instanceof ArrayBuffer && !(buffer as { resizable?: boolean }).resizable;
+  return isUsedAtOnce && isPlain ? (bytes as Uint8Array<ArrayBuffer>) : new Uint8Array(bytes);
 }

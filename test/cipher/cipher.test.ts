@@ -42,6 +42,29 @@ describe('aes-gcm', () => {
     });
   });
 
+  test('WebCrypto gets packets without another copy', async () => {
+    const cipher = aesGcmWeb([key(32)]);
+    const sealed = await cipher.seal(text, NONE);
+    const spies = [vi.spyOn(crypto.subtle, 'encrypt'), vi.spyOn(crypto.subtle, 'decrypt')];
+    onTestFinished(() => void vi.restoreAllMocks());
+    await Promise.all([cipher.seal(text, NONE), cipher.open(sealed, NONE)]);
+    const [encrypted, decrypted] = spies.map(({ mock }) => (mock.lastCall?.[2] as Uint8Array | undefined)?.buffer);
+    expect(encrypted).toBe(text.buffer);
+    expect(decrypted).toBe(sealed.buffer);
+  });
+
+  test('the WebCrypto build takes shared and resizable buffers', async () => {
+    const cipher = aesGcmWeb([key(32)]);
+    const sealed = await cipher.seal(text, NONE);
+    const resizable = Reflect.construct(ArrayBuffer, [sealed.length, { maxByteLength: 1000 }]);
+    for (const buffer of [new SharedArrayBuffer(sealed.length), resizable as ArrayBuffer]) {
+      const bytes = new Uint8Array(buffer);
+      bytes.set(sealed);
+      expect(await cipher.open(bytes, NONE)).toEqual(text);
+      expect(await cipher.open(await cipher.seal(bytes, NONE), NONE)).toEqual(sealed);
+    }
+  });
+
   test('the Node build is synchronous', () => {
     const cipher = aesGcmNode([key(16)]);
     expect(cipher.open(cipher.seal(text, NONE) as Uint8Array, NONE)).toEqual(text);

@@ -90,6 +90,22 @@ export function cipherContract({ test, assert }: TestApi, kind: CipherKind): voi
     assert.deepEqual(opened && Array.from(opened), Array.from(text));
   });
 
+  check('lets the caller reuse its buffers at once', async () => {
+    const other = kind.create([key(1)]);
+    for (const keys of [[key(1)], [key(2), key(1)]]) {
+      const cipher = kind.create(keys);
+      // The first round may import the keys.
+      for (let round = 0; round < 2; round++) {
+        const [plaintext, sealed] = [text.slice(), await other.seal(text, BOUND)];
+        const [sealing, opening] = [cipher.seal(plaintext, BOUND), cipher.open(sealed, BOUND)];
+        plaintext.fill(0);
+        sealed.fill(0);
+        for (const opened of [await opening, await cipher.open(await sealing, BOUND)])
+          assert.deepEqual(opened && Array.from(opened), Array.from(text));
+      }
+    }
+  });
+
   check('encrypts with the first key and decrypts with all', async () => {
     const cipher = kind.create([key(1), key(2)]);
     const [one, two, three] = [kind.create([key(1)]), kind.create([key(2)]), kind.create([key(3)])];
