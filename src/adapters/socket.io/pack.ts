@@ -9,10 +9,26 @@ type Path = (string | number)[];
 /** The JSON, followed by each binary part and its place. The JSON codec delivers bytes as base64. */
 export type Packed = [json: string, ...parts: [Path, Uint8Array | string][]];
 
+/** How the JSON of a message for some rooms starts. */
+const ROOMS = '{"onlyFor":';
+/** Ends the list of rooms. A name cannot contain it, because its quotes are escaped. */
+const ROOMS_END = '],"type":';
+
 export function pack(value: unknown): Packed {
   const parts: [Path, Uint8Array][] = [];
   const json = JSON.stringify(withoutBinary(value, [], parts));
   return [json, ...parts];
+}
+
+/** Puts the rooms in front of a message, for {@link roomsOf}. Servers of 0.9.0 ignore them. */
+export function forRooms<Message extends { type: number }>(rooms: readonly unknown[], message: Message): Message {
+  const hasNames = rooms.length > 0 && rooms.every((room) => typeof room === 'string');
+  return hasNames ? Object.assign({ onlyFor: rooms, type: message.type }, message) : message;
+}
+
+/** Reads the rooms of a message without parsing the rest. @returns `undefined` if it may concern any server. */
+export function roomsOf([json]: Packed): string[] | undefined {
+  return json.startsWith(ROOMS) ? JSON.parse(json.slice(ROOMS.length, json.indexOf(ROOMS_END) + 1)) : undefined;
 }
 
 /**

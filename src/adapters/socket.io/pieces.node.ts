@@ -29,9 +29,10 @@ export function split(sender: string, [json, ...parts]: Packed, pieceBytes: numb
   if (all.length > MESSAGE_BYTES_MAX)
     throw new Error(`a message of ${all.length} bytes exceeds the limit of ${MESSAGE_BYTES_MAX} bytes`);
   const count = Math.ceil(all.length / pieceBytes);
+  const plain = new Uint8Array(all.buffer, all.byteOffset, all.length);
   return Array.from({ length: count }, (_, index) => {
     const start = index * pieceBytes;
-    return [sender, index, count, new Uint8Array(all.subarray(start, start + pieceBytes))];
+    return [sender, index, count, plain.subarray(start, start + pieceBytes)];
   });
 }
 

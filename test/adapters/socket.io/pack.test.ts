@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { pack, unpack } from '../../../src/adapters/socket.io/pack.js';
+import { forRooms, pack, roomsOf, unpack } from '../../../src/adapters/socket.io/pack.js';
 
 test('keeps binary data and otherwise behaves as JSON', () => {
   const value = [
@@ -36,4 +36,15 @@ test('reads bytes that the JSON codec delivers as base64', () => {
 
 test('refuses a path that leads into a prototype', () => {
   expect(() => unpack(['{}', [['__proto__', 'toString'], new Uint8Array()]])).toThrow(/invalid/);
+});
+
+test.each([[['red']], [['],"type":', 'a],', 'type', '\\', '']]])('reads the rooms %j without the rest', (rooms) => {
+  const message = { data: { list: [], type: 1, bytes: Buffer.from('a') }, type: 3 };
+  const packed = pack(forRooms(rooms, message));
+  expect(roomsOf(packed)).toEqual(rooms);
+  expect(unpack(packed)).toMatchObject(message);
+});
+
+test.each([[[]], [['red', { list: [], type: 1 }]]])('a message for the rooms %j concerns all servers', (rooms) => {
+  expect(roomsOf(pack(forRooms(rooms, { type: 3 })))).toBeUndefined();
 });

@@ -46,3 +46,7 @@ test('keeps no more than the largest message', () => {
   add([0, 1, 2].map((index) => ['a', index, 100, bytes]));
   expect([timers.size, lost.mock.calls.length]).toEqual([0, 1]);
 });
+
+test('the pieces of a message share one buffer', () => {
+  expect(new Set(piecesOf('a').map(([, , , bytes]) => (bytes as Uint8Array).buffer)).size).toBe(1);
+});

@@ -69,6 +69,18 @@ describe('events', () => {
     );
   });
 
+  test.each([100, 1_500_000])('of %i bytes are parsed only where the room is', async (bytes) => {
+    const { a, b, c } = await three();
+    await b.socket.join('red');
+    const parse = vi.spyOn(JSON, 'parse');
+    onTestFinished(() => parse.mockRestore());
+    a.io.to('red').emit('for red', 'x'.repeat(bytes));
+    a.io.emit('all');
+    await until(() => expect([b.names(), c.names()]).toEqual([['for red', 'all'], ['all']]));
+    // A client parses the event without its envelope.
+    expect(parse.mock.calls.filter(([text]) => text.includes('"uid"') && text.includes('for red'))).toHaveLength(1);
+  });
+
   test('stay in order with direct emits to local sockets', async () => {
     const { a } = await three();
     a.io.emit('first');
