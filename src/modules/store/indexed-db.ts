@@ -40,6 +40,8 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
   const me = crypto.getRandomValues(new Uint32Array(4)).join('-');
   let last: unknown;
   let database: IDBDatabase | undefined;
+  /** What this connection has saved last. Each write is a request to another process. */
+  let savedFloor: number | undefined;
   let connecting: Promise<IDBDatabase> | undefined;
   /** The content of the database is not known, so the next save writes everything. */
   let needsFullSave = false;
@@ -89,6 +91,7 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
       if (found) owner.found(found);
       last = by;
     }
+    savedFloor = undefined;
     database = connection;
     return connection;
   };
@@ -121,7 +124,7 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
         for (const [id, entry] of put) entries.put(withNanoseconds(entry), id);
         for (const id of drop) entries.delete(id);
         const meta = writing.objectStore('meta');
-        meta.put(floor, 'floor');
+        if (floor !== savedFloor) meta.put(floor, 'floor');
         if (last !== me) meta.put(me, 'by');
         // Without `commit()` the browser waits for the page. A page that is closed now would lose the change.
         writing.commit();
@@ -132,8 +135,10 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
       }
     });
     last = me;
-    // False when the database was lost during the save.
-    if (connection === database) needsFullSave = false;
+    // The database was lost during the save.
+    if (connection !== database) return;
+    needsFullSave = false;
+    savedFloor = floor;
   };
 
   /** A page in the back-forward cache must hold no lock, and cannot answer when another page wants the database. */
@@ -202,10 +207,11 @@ const NANOSECONDS = 8;
 type FineDate = Date & { nanoseconds?: number };
 
 /** All dates in a value, in a fixed order. */
-function datesIn(value: unknown): FineDate[] {
-  if (value instanceof Date) return [value];
-  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return [];
-  return Object.values(value).flatMap(datesIn);
+function datesIn(value: unknown, found: FineDate[] = []): FineDate[] {
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return found;
+  if (value instanceof Date) found.push(value);
+  else for (const part of Object.values(value)) datesIn(part, found);
+  return found;
 }
 
 /** IndexedDB drops the `nanoseconds` property of a date, so these are saved after the value. */

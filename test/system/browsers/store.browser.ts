@@ -197,6 +197,14 @@ test('a cached page releases its database, and catches up on return', async () =
   expect(await other.run('kept.state()')).toBe('0;a b c;');
 });
 
+test.each(Object.entries(visits))('IndexedDB in %s writes only a changed watermark', async (_name, visit) => {
+  const site = await openPageSite(new URL('store-puts-page.ts', import.meta.url));
+  cleanups.push(site.close);
+  const page = await visit(site.url);
+  cleanups.push(() => page.close());
+  await expect.poll(() => page.read('status'), { timeout: SEE_MS }).toBe('3,1,2,1 2');
+});
+
 test.each(Object.entries(visits))('IndexedDB in %s returns values unchanged', async (_name, visit) => {
   const site = await openPageSite(new URL('store-values-page.ts', import.meta.url));
   cleanups.push(site.close);
