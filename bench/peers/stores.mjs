@@ -10,8 +10,8 @@ async function isogossip() {
   const { createStore } = await built('modules/store/store');
   const cluster = await startMember(index, 2);
   await cluster.waitFor({ members: 2 });
-  // The default rates would refuse the writes that fill the stores.
-  const limits = { cellsMax: 2 * keys, writesPerS: 1e9 };
+  // The default limits would refuse the writes that fill the stores.
+  const limits = { cellsMax: 2 * keys, bytesMax: 2 ** 28, writesPerS: 1e9 };
   const open = async (name) => {
     const store = await createStore(cluster, { name, limits, durable: false });
     await store.whenReady();
