@@ -21,8 +21,12 @@ export interface Claim extends PresenceChange {
 export class PresenceList {
   /** The newest claim of each key. A lingering claim is always the only one. */
   readonly #claims = new Map<string, Claim>();
-  /** The entries that have changed in this turn, as they were before. */
+  /** The entries that have changed since `takeChanges`, as they were before. */
   #changed: Map<string, PresenceChange | undefined> | undefined;
+  /** A new subscriber has seen some of those changes, so one that is undone must be delivered too. */
+  #isPartlySeen = false;
+  /** The users of the new entries among them. */
+  #joined: Set<string> | undefined;
 
   get size(): number {
     return this.#claims.size;
@@ -38,8 +42,14 @@ export class PresenceList {
     return count;
   }
 
-  /** The entries that subscribers see. */
+  /** Whether a user has an entry that `takeChanges` has yet to return. */
+  hasJustJoined(user: string): boolean {
+    return !!this.#joined?.has(user);
+  }
+
+  /** The entries for a new subscriber. It ignores the later changes that it already has. */
   list(): PresenceChange[] {
+    this.#isPartlySeen = !!this.#changed;
     return Array.from(this.#claims.values(), shown);
   }
 
@@ -57,6 +67,7 @@ export class PresenceList {
 
   add(owner: object | undefined, key: string, version: number, user: string, state: Uint8Array): Claim {
     const claim: Claim = { owner, key, version, user, state, lingers: false, older: undefined };
+    if (this.#claims.get(key)?.user !== user) this.#joined = (this.#joined ?? new Set<string>()).add(user);
     this.#replace(key, [claim, ...this.#all(key).filter(({ lingers }) => !lingers)]);
     return claim;
   }
@@ -79,10 +90,11 @@ export class PresenceList {
     const changes: PresenceChange[] = [];
     for (const [key, before] of this.#changed ?? []) {
       const now = this.#claims.get(key);
-      if (!isSamePresence(before, now))
+      if (this.#isPartlySeen || !isSamePresence(before, now))
         changes.push(now ? shown(now) : { key, user: before?.user ?? '', state: undefined });
     }
-    this.#changed = undefined;
+    this.#changed = this.#joined = undefined;
+    this.#isPartlySeen = false;
     return changes;
   }
 
