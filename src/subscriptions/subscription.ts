@@ -116,7 +116,7 @@ export interface SubscriptionOwner {
   loadSnapshot?(): void;
   /** The last handler was removed while messages waited for a snapshot. */
   abandonSnapshot?(): void;
-  /** A handler of `state` was added, or the last one was removed. */
+  /** The first handler of `state` was added, or the last one was removed. */
   followState?(): void;
   /** A message has arrived, and the subscription has never had any handler. */
   unhandled?(type: string | number): void;
@@ -150,20 +150,35 @@ const LATE_GAP_MS = 5000;
 const bytesOf = (item: Queued) => ('event' in item ? 0 : item.payload.length + ENTRY_BYTES);
 const absent = (key: string): PresenceChange => ({ key, user: '', state: undefined });
 
+const STATUS = Symbol();
+type Status = Pick<Subscription, 'receiving' | 'error'>;
+/** All subscriptions share their getters, because V8 gives an object with its own a hash table of 0.5 kB. */
+const getter = (name: keyof Status) => ({
+  get(this: { [STATUS](): Status }) {
+    return this[STATUS]()[name];
+  },
+  enumerable: true,
+  configurable: true,
+});
+const GETTERS = { receiving: /* @__PURE__ */ getter('receiving'), error: /* @__PURE__ */ getter('error') };
+
+/** A server may have 500,000 of these, so their maps are created on first use. */
 export class SubscriptionState {
   readonly subscription: Subscription;
   /** Where to resume; `undefined` until the subscription is ready for the first time. */
   position: Position | undefined;
   readonly #owner: SubscriptionOwner;
-  readonly #events: Subscribers;
-  readonly #listeners = new Map<string | number, Set<Listener>>();
-  readonly #senders = new Senders();
-  readonly #present = new Map<string, PresenceChange & { readonly value: unknown }>();
+  #events: Subscribers | undefined;
+  #listeners: Map<string | number, Set<Listener>> | undefined;
+  #senders: Senders | undefined;
+  #present: Map<string, PresenceChange & { readonly value: unknown }> | undefined;
   #users: Map<string, unknown[]> | undefined;
   #shared: SharedState | undefined;
+  /** Whether a whole round has arrived for the handlers of `state`. A further handler then needs no download. */
+  #hasState = false;
   /** Keys that were missing from the list after a reconnect. Their owners may be reconnecting too. */
-  #unconfirmed = new Set<string>();
-  #cancelLinger = () => {};
+  #unconfirmed: Set<string> | undefined;
+  #cancelLinger: (() => void) | undefined;
   /** Present for a while after a late message has caused a gap. */
   #lateGap: { hasMore: boolean; cancel(): void } | undefined;
   #queue: Queued[] = [];
@@ -187,28 +202,20 @@ export class SubscriptionState {
 
   constructor(name: string, owner: SubscriptionOwner) {
     this.#owner = owner;
-    this.#events = new Subscribers(
-      {
-        failed: (error, key, index) => owner.failed(error, `a handler of ${key}`, index),
-      },
-      owner.handlers,
-    );
-    const closed = () => new GossipError('ERR_CLOSED', `the subscription to "${name}" has ended`);
-    const state = this;
-    this.subscription = {
+    const unsubscribe = async () => {
+      this.#isMuted = true;
+      if (this.#isEnded) return;
+      this.ended();
+      await owner.unsubscribe();
+    };
+    const subscription: Omit<Subscription, keyof Status> & { [STATUS](): Status } = {
       name,
-      get receiving() {
-        return !state.#error && !state.#isEnded;
-      },
-      get error() {
-        return state.#error;
-      },
       on: (what: MessageType<unknown> | string, handler: unknown) => this.#on(what, handler as Listener['handler']),
       users: () => this.#listUsers(),
       publish: (message, data) => {
         checkType(message?.type, 0);
         if (this.#isEnded) {
-          const refused = Promise.reject(closed());
+          const refused = Promise.reject(new GossipError('ERR_CLOSED', `the subscription to "${name}" has ended`));
           refused.catch((error) => owner.failed(error, 'publish()'));
           return refused;
         }
@@ -217,14 +224,12 @@ export class SubscriptionState {
       setPresence: (value) => {
         if (!this.#isEnded) owner.setPresence(value);
       },
-      unsubscribe: async () => {
-        this.#isMuted = true;
-        if (this.#isEnded) return;
-        this.ended();
-        await owner.unsubscribe();
-      },
-      [Symbol.asyncDispose]: () => this.subscription.unsubscribe(),
+      unsubscribe,
+      [Symbol.asyncDispose]: unsubscribe,
+      // A function, because a framework's proxy would wrap an object, and could not read its private fields.
+      [STATUS]: () => ({ receiving: !this.#error && !this.#isEnded, error: this.#error }),
     };
+    this.subscription = Object.defineProperties(subscription, GETTERS) as typeof subscription & Status;
   }
 
   /** A hub has accepted the subscription, for the first time or after a reconnect. */
@@ -232,13 +237,14 @@ export class SubscriptionState {
     const { clock } = this.#owner;
     if (!this.position) clock.schedule(0, () => this.#drain());
     this.position = position;
-    this.#cancelLinger();
-    this.#unconfirmed = new Set(this.#present.keys());
+    this.#cancelLinger?.();
+    const unconfirmed = this.#present && new Set(this.#present.keys());
+    this.#unconfirmed = unconfirmed;
     this.presence(presence);
     if (this.#isPresenceDue) this.#emit('presence');
     this.#isPresenceDue = false;
-    if (this.#unconfirmed.size === 0) return;
-    this.#cancelLinger = clock.schedule(LINGER_MS, () => this.presence(Array.from(this.#unconfirmed, absent)));
+    if (!unconfirmed?.size) return;
+    this.#cancelLinger = clock.schedule(LINGER_MS, () => this.presence(Array.from(unconfirmed, absent)));
   }
 
   /** Records why no messages arrive, or `undefined` when they do again. */
@@ -254,6 +260,7 @@ export class SubscriptionState {
   }
 
   message(message: Received): void {
+    this.#senders ??= new Senders();
     const verdict = this.#senders.accept(message.sender, message.seq, this.#owner.clock.now());
     if (verdict === 'repeated') return;
     if (verdict === 'late') this.#late();
@@ -268,7 +275,8 @@ export class SubscriptionState {
     let isChanged = false;
     for (const change of changes) {
       const { key, user, state } = change;
-      this.#unconfirmed.delete(key);
+      this.#unconfirmed?.delete(key);
+      this.#present ??= new Map();
       if (isSamePresence(this.#present.get(key), change)) continue;
       isChanged = true;
       this.#users = undefined;
@@ -288,6 +296,7 @@ export class SubscriptionState {
 
   /** Keeps what has arrived so far from the handlers. A `gap` takes the place of messages and snapshots. */
   discard(): void {
+    this.#hasState = false;
     this.#discarded = new WeakSet([this.#batch, this.#queue, this.#held ?? [], this.#early?.items ?? []].flat());
   }
 
@@ -302,33 +311,34 @@ export class SubscriptionState {
   /** Empties `users()`. The handlers hear of it at once, even if a `presence` event was discarded. */
   clearPresence(): void {
     const isWaiting = (item: Queued) => 'event' in item && item.event === 'presence';
-    if (this.#present.size === 0 && !this.#isPresenceDue && ![...this.#batch, ...this.#queue].some(isWaiting)) return;
-    this.#present.clear();
-    this.#users = undefined;
+    if (!this.#present?.size && !this.#isPresenceDue && ![...this.#batch, ...this.#queue].some(isWaiting)) return;
+    this.#present = this.#users = undefined;
     this.#isPresenceDue = false;
     this.#push({ event: 'presence' });
   }
 
   /** Takes a piece of shared state. Without one, it clears the state. */
   sharedState(piece?: StateRound): void {
-    const last = this.#queue.at(-1) as { event?: string; value: StateRound } | undefined;
+    const last = this.#queue.at(-1) as { event?: string; value?: StateRound } | undefined;
+    this.#hasState = !!piece && (piece.isLast || this.#hasState);
     // Each round copies the map, so a client that is behind would never catch up. Rounds that wait together become one.
-    if (piece?.isLast && !piece.isFirst && last?.event === 'state') last.value = { ...last.value, isLast: false };
+    if (piece?.isLast && !piece.isFirst && last?.event === 'state' && last.value)
+      last.value = { ...last.value, isLast: false };
     const isDue = (item: Queued) => 'event' in item && item.event === 'state' && !this.#discarded?.has(item);
     if (piece || this.#shared?.entries.size || [...this.#batch, ...this.#queue].some(isDue))
       this.#push({ event: 'state', value: piece ?? { isFirst: true, isLast: true, entries: [] } });
   }
 
   hasHadHandler(type: string | number): boolean {
-    return this.#listeners.has(type);
+    return !!this.#listeners?.has(type);
   }
 
   get wantsState(): boolean {
-    return this.#events.has('state');
+    return !!this.#events?.has('state');
   }
 
   get wantsSnapshot(): boolean {
-    return this.#events.has('snapshot');
+    return !!this.#events?.has('snapshot');
   }
 
   get isHolding(): boolean {
@@ -358,7 +368,7 @@ export class SubscriptionState {
 
   ended(error?: GossipError): void {
     this.#held = this.#early = undefined;
-    this.#cancelLinger();
+    this.#cancelLinger?.();
     this.#lateGap?.cancel();
     this.#emit('closed', error);
     if (!this.#isEnded) this.#error = error;
@@ -380,14 +390,18 @@ export class SubscriptionState {
 
   #on(what: MessageType<unknown> | string, handler: Listener['handler']): () => void {
     checkKind('handler', handler, 'function');
-    // A server adds handlers of `closed` by itself.
+    this.#events ??= new Subscribers(
+      { failed: (error, key, index) => this.#owner.failed(error, `a handler of ${key}`, index) },
+      this.#owner.handlers,
+    );
+    // A leaf adds handlers of `closed` by itself.
     if (what !== 'closed') this.#releaseEarly();
     if (typeof what === 'string') {
       checkEvent(what, { gap: 1, presence: 1, receiving: 1, closed: 1, snapshot: 1, state: 1 });
       if (what !== 'snapshot' && what !== 'state') return this.#events.add(what, handler);
       if (!this.#owner.loadSnapshot)
         throw new GossipError('ERR_OPTION', `a server's subscription has no ${what}; load the data directly`);
-      if (what === 'state') return this.#onState(handler);
+      if (what === 'state') return this.#onState(this.#events, handler);
       this.#wantSnapshot();
       const remove = this.#events.add(what, handler);
       return () => {
@@ -402,6 +416,7 @@ export class SubscriptionState {
     }
     checkType(what?.type, 0);
     const listener = { schema: what.schema, handler };
+    this.#listeners ??= new Map();
     const listeners = this.#listeners.get(keyOf(what)) ?? new Set();
     this.#listeners.set(keyOf(what), listeners.add(listener));
     return () => void listeners.delete(listener);
@@ -423,17 +438,21 @@ export class SubscriptionState {
     for (const item of [...items, ...this.#queue.splice(0)]) this.#push(item);
   }
 
-  #onState(handler: (entries: never, changedKeys: string[]) => unknown): () => void {
+  #onState(events: Subscribers, handler: (entries: never, changedKeys: string[]) => unknown): () => void {
     this.#shared ??= new SharedState();
     const shared = this.#shared;
     let hasAll = false;
-    const remove = this.#events.add('state', (keys: string[]) => {
+    const isFirst = !this.wantsState;
+    const remove = events.add('state', (keys: string[]) => {
       if (hasAll && keys.length === 0) return;
       const changed = hasAll ? keys : [...shared.entries.keys()];
       hasAll = true;
       return handler(shared.entries as never, changed);
     });
-    this.#owner.followState?.();
+    if (isFirst) {
+      this.#hasState = false;
+      this.#owner.followState?.();
+    } else if (this.#hasState) this.#push({ event: 'state' });
     return () => {
       remove();
       if (!this.wantsState) this.#owner.followState?.();
@@ -452,7 +471,11 @@ export class SubscriptionState {
   #listUsers(): Map<string, unknown[]> {
     if (this.#users) return this.#users;
     const users = new Map<string, unknown[]>();
-    for (const { user, value } of this.#present.values()) users.set(user, [...(users.get(user) ?? []), value]);
+    for (const { user, value } of this.#present?.values() ?? []) {
+      const states = users.get(user);
+      if (states) states.push(value);
+      else users.set(user, [value]);
+    }
     this.#users = users;
     return users;
   }
@@ -491,15 +514,15 @@ export class SubscriptionState {
           if (isDiscarded && item.event === 'snapshot') this.gap();
           else if (isDiscarded && item.event === 'presence' && this.#error) this.#isPresenceDue = true;
           else if (item.event === 'state') {
-            if (!isDiscarded && !this.#isMuted) this.#applyState(item.value as StateRound);
-          } else if (!this.#isMuted || item.event === 'closed') this.#events.call(item.event, item.value);
+            if (!isDiscarded && !this.#isMuted) this.#applyState(item.value as StateRound | undefined);
+          } else if (!this.#isMuted || item.event === 'closed') this.#events?.call(item.event, item.value);
           if (item.event === 'gap' && this.wantsSnapshot) this.#owner.loadSnapshot?.();
           continue;
         }
         const { type, payload, sender, seq, user } = item;
         this.#queuedBytes -= bytesOf(item);
-        if (this.#listeners.size === 0 && this.#events.size === 0) this.#owner.unhandled?.(type);
-        const listeners = this.#listeners.get(type) ?? new Set();
+        if (!this.#events) this.#owner.unhandled?.(type);
+        const listeners = this.#listeners?.get(type) ?? new Set();
         for (const [index, listener] of [...listeners].entries()) {
           try {
             const decoded = this.#owner.decode(payload);
@@ -517,7 +540,7 @@ export class SubscriptionState {
             const traced = () => tracer?.run('channel', type, () => handler(message as never), item);
             if (this.#discarded?.has(item)) this.gap();
             else if (!this.#isMuted && listeners.has(listener))
-              this.#events.run(type, tracer?.isWrapping ? traced : handler, message, index);
+              this.#events?.run(type, tracer?.isWrapping ? traced : handler, message, index);
           } catch (error) {
             this.#owner.failed(error, `reading a message of type ${type}`);
             // A schema that times out has not found the message invalid.
@@ -531,15 +554,17 @@ export class SubscriptionState {
     handlers?.ended();
   }
 
-  #applyState(piece: StateRound): void {
-    const keys = this.#shared?.receive(piece, (bytes) => {
+  /** Without a piece, only new handlers are called. */
+  #applyState(piece: StateRound | undefined): void {
+    const decode = (bytes: Uint8Array) => {
       try {
         return this.#owner.decode(bytes);
       } catch (error) {
         return void this.#owner.failed(error, 'decoding a shared state');
       }
-    });
-    if (keys) this.#events.call('state', keys);
+    };
+    const keys = piece ? this.#shared?.receive(piece, decode) : [];
+    if (keys) this.#events?.call('state', keys);
   }
 
   #inTime(work: PromiseLike<unknown>): Promise<unknown> {

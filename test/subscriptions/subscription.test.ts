@@ -75,3 +75,15 @@ test('delivers nothing after unsubscribe, and refuses to publish', async () => {
   expect(seen).toEqual(['closed: undefined']);
   await expect(room.publish(defineMessage('chat'), 1)).rejects.toEqual(code('ERR_CLOSED'));
 });
+
+test('its status can be read through a proxy or a copy', () => {
+  const { state, room } = subscribe();
+  const wrap = <T>(value: T): T =>
+    typeof value === 'object' && value
+      ? new Proxy(value, { get: (target, key, receiver) => wrap(Reflect.get(target, key, receiver)) })
+      : value;
+  const proxy = wrap(room);
+  expect([proxy.receiving, { ...room }.receiving]).toEqual([true, true]);
+  state.ended();
+  expect([proxy.receiving, { ...room }.receiving]).toEqual([false, false]);
+});

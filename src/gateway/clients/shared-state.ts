@@ -15,6 +15,7 @@ import type { StateEntry } from '../../wire/client-packets.js';
 import { Intake } from '../limits/accounts.js';
 import { isAbort } from '../limits/callback-queue.js';
 import type { LoadSharedState, SharedStateSource } from './options.js';
+import type { Piece, Round } from './state-pieces.js';
 import type { ClientSubscriber, SubscriberSession } from './subscriber.js';
 
 /** The keys of one state. Source: listing this many of a store blocks the event loop for about 50 ms. */
@@ -158,32 +159,20 @@ export class StateFeed {
 
   async #sendRound(source: SharedStateSource): Promise<void> {
     const { session, subscription } = this;
-    let isFirst = false;
-    let entries: [string, unknown][] = [];
+    let round: Round = { entries: [], isWhole: false };
     let at = 0;
     const sendPiece = () => {
       if (at === 0) {
         this.#begun++;
-        isFirst = !this.#changes;
-        entries = this.#changes ? [...this.#changes] : this.#listAll(source);
+        round = this.#changes ? { entries: [...this.#changes], isWhole: false } : this.#listAll(source);
         this.#heldRound.push(...this.#heldChanges.splice(0));
         this.#changes = new Map();
       }
-      const piece: StateEntry[] = [];
-      let bytes = 0;
-      for (; at < entries.length && bytes < PIECE_BYTES; at++) {
-        const entry = this.#encode(...(entries[at] as [string, unknown]));
-        const entryBytes = entry.key.length + (entry.value?.length ?? 0) + 4;
-        if (entryBytes > PIECE_BYTES && piece.length > 0) break;
-        bytes += entryBytes;
-        piece.push(entry);
-      }
-      const isLast = at === entries.length;
-      const frame = session.clients.encode({ kind: 'state', isFirst, isLast, entries: piece });
-      isFirst = false;
+      const { frame, entries, isLast } = session.clients.statePieces.find(round, at) ?? this.#encodePiece(round, at);
+      at += entries.length;
       // Charged afterwards, because nothing is compressed for a user in debt.
       const sent = session.respond(subscription, frame);
-      session.account.spend(bytes / ENCODE_BYTES + piece.length / 4);
+      session.account.spend(frame.length / ENCODE_BYTES + entries.length / 4);
       if (isLast) {
         this.#queued = this.#begun;
         this.#isWaitingForLink = this.socket.trackQueued();
@@ -193,7 +182,7 @@ export class StateFeed {
     };
     // Only a new list waits for memory. The other pieces free it.
     do await this.#inTurn(at === 0 && !this.#changes, sendPiece);
-    while (at < entries.length && !this.#stop.signal.aborted);
+    while (at < round.entries.length && !this.#stop.signal.aborted);
     for (const release of this.#heldRound.splice(0)) release();
   }
 
@@ -212,7 +201,7 @@ export class StateFeed {
     });
   }
 
-  #listAll(source: SharedStateSource): [string, unknown][] {
+  #listAll(source: SharedStateSource): Round {
     const entries = [...source.entries()] as [string, unknown][];
     // At once, because a browser can stop after the first piece and ask again.
     this.session.account.spend(entries.length * LIST_DELIVERIES);
@@ -222,9 +211,30 @@ export class StateFeed {
     if (release) this.#heldRound.push(release);
     this.#changesMax = Math.max(CHANGES_MIN, entries.length);
     // Each replica lists a map in the order of arrival. The order of any other source may have a meaning.
-    if (Reflect.get(source, Symbol.toStringTag) !== 'StoreMap') return entries;
+    if (Reflect.get(source, Symbol.toStringTag) !== 'StoreMap') return { entries, isWhole: true };
     this.session.account.spend(entries.length * LIST_DELIVERIES);
-    return entries.sort((a, b) => (a[0] < b[0] ? -1 : 1));
+    entries.sort((a, b) => (a[0] < b[0] ? -1 : 1));
+    return { entries, isWhole: true, storeMap: Reflect.get(source, 'key') };
+  }
+
+  #encodePiece(round: Round, start: number): Piece {
+    const { clients } = this.session;
+    const encoded: StateEntry[] = [];
+    let at = start;
+    for (let bytes = 0; at < round.entries.length && bytes < PIECE_BYTES; at++) {
+      // Otherwise one longer value would shift all later pieces.
+      if (at > start && clients.statePieces.find(round, at)) break;
+      const entry = this.#encode(...(round.entries[at] as [string, unknown]));
+      const entryBytes = entry.key.length + (entry.value?.length ?? 0) + 4;
+      if (entryBytes > PIECE_BYTES && at > start) break;
+      bytes += entryBytes;
+      encoded.push(entry);
+    }
+    const flags = { isFirst: round.isWhole && start === 0, isLast: at === round.entries.length };
+    const frame = clients.encode({ kind: 'state', ...flags, entries: encoded });
+    const piece = { ...flags, frame, entries: round.entries.slice(start, at) };
+    clients.statePieces.keep(round, piece);
+    return piece;
   }
 
   #encode(key: string, value: unknown): StateEntry {

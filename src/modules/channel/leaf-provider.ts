@@ -27,10 +27,17 @@ export class LeafProvider implements ChannelProvider {
     host.onLeave(() => (host.closed.aborted ? undefined : this.#flush().then(close)));
   }
 
-  async subscribe(name: string, { user, ...options }: SubscribeOptions): Promise<Subscription> {
+  async subscribe(
+    name: string,
+    { user, ...options }: SubscribeOptions,
+    open: Set<Subscription>,
+  ): Promise<Subscription> {
     if (user !== undefined)
       throw new GossipError('ERR_OPTION', "a leaf's user is set by its gateway; remove option user");
-    return this.connector.subscribe(name, options);
+    const subscription = await this.connector.subscribe(name, options);
+    open.add(subscription);
+    subscription.on('closed', () => open.delete(subscription));
+    return subscription;
   }
 
   publish(name: string, type: string | number, data: unknown): Promise<void> {

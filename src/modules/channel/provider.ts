@@ -35,7 +35,8 @@ export interface ChannelCount {
 export interface ChannelProvider {
   /** Absent at a leaf. */
   readonly port?: ChannelPort;
-  subscribe(name: string, options: SubscribeOptions): Promise<Subscription>;
+  /** @param open - has the subscription from its start to its end. */
+  subscribe(name: string, options: SubscribeOptions, open: Set<Subscription>): Promise<Subscription>;
   publish(name: string, type: string | number, data: unknown): Promise<void>;
   sendToUser(user: string, type: string | number, data: unknown): Promise<void>;
   on(event: MessageType<unknown> | 'gap', handler: (value: never) => unknown): () => void;

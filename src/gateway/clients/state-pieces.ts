@@ -1,0 +1,78 @@
+/**
+ * Keeps the encoded pieces of store maps for the next browser. Each browser's map is still loaded and listed for its
+ * own user, and a piece is used only in place of the very same keys and values. So a write needs no invalidation, and
+ * nobody gets an entry that is not in their own list.
+ */
+import type { Frame } from '../limits/shared-frames.js';
+
+/** The memory of all pieces. Further ones are not kept. Source: guess; a map of 50,000 entries of 100 bytes. */
+const BYTES_MAX = 16 * 1024 * 1024;
+/** All pieces are dropped after this time, with the old values that they retain. Source: guess; a wave of reconnects. */
+const KEEP_MS = 10_000;
+/** The memory of a piece beside its frame, and of each of its entries. Source: estimate. */
+const PIECE_BYTES = 512;
+const ENTRY_BYTES = 100;
+
+type Entries = readonly (readonly [key: string, value: unknown])[];
+
+/** The entries of one round of shared state. */
+export interface Round {
+  readonly entries: Entries;
+  /** Whether they replace all others. */
+  readonly isWhole: boolean;
+  /** The name of the store's map, if they are all of one. The values of other sources may be changed in place. */
+  readonly storeMap?: string;
+}
+
+/** Consecutive entries of a round, and their packet. */
+export interface Piece {
+  readonly entries: Entries;
+  readonly isFirst: boolean;
+  readonly isLast: boolean;
+  readonly frame: Frame;
+}
+
+export class StatePieces {
+  /** By the name of the map, and then by the first key. */
+  readonly #maps = new Map<string | undefined, Map<string, Piece>>();
+  #bytes = 0;
+  #clearAtMs: number | undefined;
+
+  /** @returns a piece that has the round's entries from this index on. */
+  find({ entries, storeMap }: Round, start: number): Piece | undefined {
+    const piece = this.#maps.get(storeMap)?.get(entries[start]?.[0] as string);
+    if (piece?.isFirst !== (start === 0) || piece.isLast !== (start + piece.entries.length === entries.length)) return;
+    const isSame = piece.entries.every(([key, value], at) => {
+      const entry = entries[start + at];
+      return entry?.[0] === key && Object.is(entry[1], value);
+    });
+    return isSame ? piece : undefined;
+  }
+
+  keep({ storeMap }: Round, piece: Piece): void {
+    const [first] = piece.entries;
+    if (storeMap === undefined || !first) return;
+    const pieces = this.#maps.get(storeMap) ?? new Map<string, Piece>();
+    const replaced = pieces.get(first[0]);
+    const bytes = this.#bytes + bytesOf(piece) - (replaced ? bytesOf(replaced) : 0);
+    if (bytes > BYTES_MAX) return;
+    this.#bytes = bytes;
+    this.#maps.set(storeMap, pieces.set(first[0], piece));
+  }
+
+  tick(nowMs: number): void {
+    if (this.#bytes === 0) return;
+    this.#clearAtMs ??= nowMs + KEEP_MS;
+    if (nowMs >= this.#clearAtMs) this.clear();
+  }
+
+  clear(): void {
+    this.#maps.clear();
+    this.#bytes = 0;
+    this.#clearAtMs = undefined;
+  }
+}
+
+function bytesOf({ frame, entries }: Piece): number {
+  return PIECE_BYTES + frame.buffer.byteLength + entries.length * ENTRY_BYTES;
+}
