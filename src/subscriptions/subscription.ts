@@ -12,7 +12,6 @@ import { isThenable } from '../base/now-or-later.js';
 import { checkKind } from '../base/read-options.js';
 import type { RunningHandlers } from '../base/running-handlers.js';
 import { Subscribers } from '../base/subscribers.js';
-import type { Tracer } from '../base/tracing.js';
 import { applySchema, checkEvent, checkType, type MessageType, type Schema } from '../messages/message.js';
 import { keyOf } from '../messages/message-types.js';
 import type { StateRound } from '../wire/client-packets.js';
@@ -102,8 +101,8 @@ export interface Subscription<State = unknown, Snapshot = unknown> extends Async
 /** The hub or connection behind a subscription. */
 export interface SubscriptionOwner {
   readonly clock: Pick<Clock, 'now' | 'schedule'>;
-  /** Absent at a client or leaf. */
-  readonly tracer?: Tracer;
+  /** Wraps a handler for the tracer. Absent at a client or leaf. */
+  traced?(handler: Listener['handler'], message: Received): Listener['handler'];
   /** Absent at a client. */
   readonly handlers?: RunningHandlers | undefined;
   decode(bytes: Uint8Array): unknown;
@@ -112,6 +111,8 @@ export interface SubscriptionOwner {
   publish(type: string | number, data: unknown): Promise<void>;
   setPresence(state: unknown): void;
   unsubscribe(): Promise<void>;
+  /** Present at a server, which lacks these events. @throws GossipError `ERR_OPTION` */
+  refuse?(event: 'snapshot' | 'state'): never;
   /** Asks for a snapshot, unless one is on its way. Absent at a server. */
   loadSnapshot?(): void;
   /** The last handler was removed while messages waited for a snapshot. */
@@ -399,8 +400,7 @@ export class SubscriptionState {
     if (typeof what === 'string') {
       checkEvent(what, { gap: 1, presence: 1, receiving: 1, closed: 1, snapshot: 1, state: 1 });
       if (what !== 'snapshot' && what !== 'state') return this.#events.add(what, handler);
-      if (!this.#owner.loadSnapshot)
-        throw new GossipError('ERR_OPTION', `a server's subscription has no ${what}; load the data directly`);
+      this.#owner.refuse?.(what);
       if (what === 'state') return this.#onState(this.#events, handler);
       this.#wantSnapshot();
       const remove = this.#events.add(what, handler);
@@ -535,12 +535,10 @@ export class SubscriptionState {
               data,
               from: { id: sender, user },
             };
-            const { tracer } = this.#owner;
             const { handler } = listener;
-            const traced = () => tracer?.run('channel', type, () => handler(message as never), item);
             if (this.#discarded?.has(item)) this.gap();
             else if (!this.#isMuted && listeners.has(listener))
-              this.#events?.run(type, tracer?.isWrapping ? traced : handler, message, index);
+              this.#events?.run(type, this.#owner.traced?.(handler, item) ?? handler, message, index);
           } catch (error) {
             this.#owner.failed(error, `reading a message of type ${type}`);
             // A schema that times out has not found the message invalid.

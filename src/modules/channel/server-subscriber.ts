@@ -25,7 +25,7 @@ export class ServerSubscriber implements Subscriber, SubscriptionOwner {
   /** @param open - has the subscription from its start to its end. */
   constructor(
     private readonly provider: HubShell,
-    readonly tracer: Tracer,
+    private readonly tracer: Tracer,
     readonly channel: string,
     readonly user: string | undefined,
     private readonly open: Set<Subscription>,
@@ -61,6 +61,16 @@ export class ServerSubscriber implements Subscriber, SubscriptionOwner {
       stopTimer?.();
       signal?.removeEventListener('abort', abort);
     });
+  }
+
+  refuse(event: string): never {
+    throw new GossipError('ERR_OPTION', `a server's subscription has no ${event}; load the data directly`);
+  }
+
+  traced(handler: (publication: never) => unknown, message: Omit<ChannelMessage, 'channel'>): typeof handler {
+    const { tracer } = this;
+    if (!tracer.isWrapping) return handler;
+    return (publication) => tracer.run('channel', message.type, () => handler(publication), message);
   }
 
   decode(bytes: Uint8Array): unknown {
