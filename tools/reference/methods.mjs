@@ -9,6 +9,7 @@ const TYPES = {
   Server: '`startServer` resolves to a [server](../guide/server.md).',
   Client: '`connect` returns a [client](../guide/client.md).',
   Subscription: '`client.subscribe` and `channels.subscribe` resolve to a [subscription](../guide/channels.md).',
+  Store: '`createStore` resolves to a [store](../guide/store.md).',
 };
 
 const INTRO = `# Methods and properties
@@ -78,7 +79,8 @@ export function methodsPage({ checker, entries }) {
         for (const one of type.getCallSignatures()) methods.push(...describeOverload(checker, member.name, one));
       } else properties.push([`\`${member.name}\``, `\`${typeText(checker, type)}\``, docOf(node)]);
     }
-    blocks.push(`## ${owner}`, origin, table(['property', 'type', 'description'], properties), ...methods);
+    const fields = properties.length > 0 ? table(['property', 'type', 'description'], properties) : '';
+    blocks.push(`## ${owner}`, origin, fields, ...methods);
   }
   return { page: blocks.filter(Boolean).join('\n\n'), problems };
 }
