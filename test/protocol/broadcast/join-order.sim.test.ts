@@ -42,7 +42,7 @@ for (const how of ['joins', 'restarts']) {
       sim.join(joiner, 1);
       let first = count(50);
       // The joiner's cutoff is its incarnation. A sender whose clock is behind generates lower ids until it has
-      // learned that incarnation, so its broadcasts until then count as sent before the join (see guarantees.md).
+      // learned that incarnation, so its broadcasts until then count as sent before the join (see exceptions.md).
       const isKnown = () =>
         sim.state(sender, joiner) !== 'unknown' &&
         sim.record(sender, joiner).incarnation === sim.record(joiner, joiner).incarnation;

@@ -30,9 +30,7 @@ test('no script refers to a source map', () => {
 const textOf = (path: string) => readFileSync(join(project.installed, path), 'utf8');
 
 test('pages for contributors are left out', () => {
-  expect(files.filter((path) => /^(CONTRIBUTING|bench|docs.internals)/.test(path))).toEqual([
-    join('docs/internals/guarantees.md'),
-  ]);
+  expect(files.filter((path) => /^(CONTRIBUTING|bench|docs.internals)/.test(path))).toEqual([]);
 });
 
 test('scripts keep only licences and annotations as comments', () => {
@@ -68,7 +66,7 @@ test('relative links lead to files in the package', () => {
       ),
     );
   expect(links).toContainEqual({ page: 'README.md', target: 'docs/start.md' });
-  // The guarantees and the threat model cite tests, which only the repository has.
+  // The threat model cites tests, which only the repository has.
   const checked = links.filter(({ page, target }) => page === 'README.md' || !target.startsWith('test/'));
   expect(checked.filter(({ target }) => !existsSync(join(project.installed, target)))).toEqual([]);
 });

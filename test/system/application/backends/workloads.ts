@@ -107,7 +107,7 @@ export class BackendJobs implements Workload {
     const [atMs, firing] = [at.getTime(), `the firing of ${at.toISOString()}`];
     app.log(`${server.name} runs ${firing}`);
     for (const before of this.#runs) {
-      // The other replica cannot notice the rollback (see internals/guarantees.md).
+      // The other replica cannot notice the rollback (see reference/exceptions.md).
       if (before.isLost && before.server !== server && !app.lines.some((line) => NOTICED.test(line))) continue;
       if (before.atMs === atMs) app.fail(`${firing} ran twice`);
       else if (Math.sign(atMs - before.atMs) !== Math.sign(token - before.token))

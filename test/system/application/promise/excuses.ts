@@ -1,6 +1,6 @@
 /**
  * The whole list of losses that may stay silent. Each is decided from what the platform did and what the seed returned,
- * and never from the library's own account of a loss. Each is an exception in docs/internals/guarantees.md. Those that
+ * and never from the library's own account of a loss. docs/reference/exceptions.md sums them up. The losses that
  * are missing here need what no fleet does: a fixed `id`, a Go peer, channels that open late, a leaf that leaves, or
  * 1,024 senders.
  */
