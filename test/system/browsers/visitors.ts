@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import type { Browser } from 'playwright';
+import { vi } from 'vitest';
 import { freePort } from '../../support/io/free-port.js';
 import { browsers } from './site.js';
 
@@ -101,9 +102,13 @@ async function webKitVisitor(url: string): Promise<Visitor> {
 
   const script = (code: string, ...args: unknown[]) => session('POST', '/execute/sync', { script: code, args });
   const element = async (code: string, name: string) => {
-    const found = (await script(`return ${code} ?? null`, name)) as Record<string, string> | null;
-    if (!found) throw new Error(`there is no "${name}"`);
-    return `/element/${Object.values(found)[0]}`;
+    // Like Playwright, it waits for the element.
+    const find = async () => {
+      const found = (await script(`return ${code} ?? null`, name)) as Record<string, string> | null;
+      if (!found) throw new Error(`there is no "${name}"`);
+      return found;
+    };
+    return `/element/${Object.values(await vi.waitFor(find, DRIVER_MS))[0]}`;
   };
   const TITLE = `[...document.querySelectorAll('h2')].find((one) => one.innerText === arguments[0])`;
   const PART = `arguments[0] === 'banner' ? document.querySelector('header') : arguments[0] === 'status'
