@@ -22,13 +22,14 @@ export const userRecord = (id) => ({
 export const built = (file, dist = '../../dist') => import(`${dist}/${file}.js`);
 
 /** Starts member `index` of an encrypted cluster. It joins the first `count`, or relays through a `backend`. */
-export async function startMember(index, count, { dist, backend } = {}) {
+export async function startMember(index, count, { dist, backend, ...options } = {}) {
   const { startCluster } = await built('server/server.node', dist);
   const join = Array.from({ length: count }, (_, other) => `${HOST}:${MEMBER_PORT + other}`);
   return startCluster({
     ...(backend ? { backend } : { bind: `${HOST}:${MEMBER_PORT + index}`, join }),
     key: KEY,
     env: {},
+    ...options,
   });
 }
 

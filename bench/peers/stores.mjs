@@ -8,7 +8,8 @@ const BATCH = 500;
 
 async function isogossip() {
   const { createStore } = await built('modules/store/store');
-  const cluster = await startMember(index, 2);
+  // On a busy machine, filling the stores must not make a member look dead.
+  const cluster = await startMember(index, 2, { timing: { probeTimeoutMs: 5000, probeIntervalMs: 10_000 } });
   await cluster.waitFor({ members: 2 });
   // The default limits would refuse the writes that fill the stores.
   const limits = { cellsMax: 2 * keys, bytesMax: 2 ** 28, writesPerS: 1e9 };
