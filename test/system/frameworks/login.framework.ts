@@ -15,7 +15,7 @@ const setTopic = defineRequest<string, void>('topic.set');
 let project: Project;
 beforeAll(async () => {
   project = await createProject('login');
-  await project.saveGuide('docs/guide/login.md');
+  await project.saveGuide('docs/guide/gateway.md');
 });
 afterEach(endAll);
 afterAll(() => project?.remove());
