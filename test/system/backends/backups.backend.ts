@@ -30,7 +30,7 @@ import { connect, newName } from './kinds.js';
 import { optionsFor, SOON, start } from './members.js';
 
 const block = (text: string) =>
-  blocksOf('docs/guide/backend.md').find(({ code }) => code.includes(text))?.code ?? expect.unreachable(text);
+  blocksOf('docs/operate/database.md').find(({ code }) => code.includes(text))?.code ?? expect.unreachable(text);
 const [DUMP_POSTGRES = '', DUMP_REDIS = '', DUMP_FILES = ''] = block('pg_dump --table').split('\n');
 const RESTORE_POSTGRES = block('-f isogossip.sql');
 

@@ -188,7 +188,7 @@ test("a public table stays public until the guide's SQL moves it", async () => {
   const version = await database.write('locks', undefined, 'held');
   expect(await schemas()).toEqual(['public']);
   await sql(
-    /# Move the table out of.*?```sql\n(.*?)```/s.exec(readFileSync('docs/guide/backend.md', 'utf8'))?.[1] ?? '',
+    /# Move the table out of.*?```sql\n(.*?)```/s.exec(readFileSync('docs/operate/database.md', 'utf8'))?.[1] ?? '',
   );
   expect(await database.write('locks', version, 'renewed')).toBeDefined();
   expect([await stored(url), await schemas()]).toEqual(['renewed', ['isogossip']]);

@@ -19,7 +19,7 @@ const poll = <T>(message: string, read: () => T | Promise<T>) =>
 /** Creates a project from the manual. The worker's `startServer()` gets the server that the application has started. */
 function createProject(): string {
   const folder = mkdtempSync(join(tmpdir(), 'isogossip-pm2-'));
-  const recipe = blocksOf('docs/guide/backend.md');
+  const recipe = blocksOf('docs/operate/production.md');
   const printed = (name: string) => recipe.find(({ file }) => file === name)?.code ?? expect.unreachable(name);
   writeFileSync(join(folder, 'ecosystem.config.cjs'), printed('ecosystem.config.cjs'));
   writeFileSync(join(folder, 'worker.mjs'), `import ${JSON.stringify(APP)};\n${printed('worker.mjs')}`);
