@@ -2,25 +2,24 @@
  * The leak check: what must not be in a page that uses a leaf over WebSocket. It reads the bundler's list of modules,
  * and the finished scripts.
  */
-import { readFileSync } from 'node:fs';
 import ts from 'typescript';
 import { entries, importable } from '../../../tools/entries.mjs';
+import { builtSources } from '../../support/io/built-sources.js';
 
 /** The source files of the entries that the page imports. */
 const OWN = entries
   .filter(({ subpath }) => ['.', './browser', './transport/websocket'].includes(subpath))
   .map(({ source, browserSource }) => browserSource ?? source);
 
-/** Whether a path, relative to the repository, is another entry or part of a library. */
+/** Whether a path, relative to the repository, is another entry or part of a library other than the hash. */
 export const isUnwanted = (path: string): boolean =>
-  (importable.includes(path) && !OWN.includes(path)) || path.startsWith('node_modules/');
+  (importable.includes(path) && !OWN.includes(path)) || /^node_modules\/(?!@noble\/hashes\/)/.test(path);
 
 /** Returns the other entries and libraries that a bundled module contains. */
 function unwantedIn(module: string): string[] {
   const [, library, file = ''] = /.*node_modules\/((?:@[^/]+\/)?[^/]+)\/(.*)/.exec(module.replaceAll('\\', '/')) ?? [];
   if (library !== 'isogossip') return library ? [library] : [];
-  // esbuild starts the code of each source file with a comment that names the file.
-  const sources = readFileSync(module, 'utf8').match(/(?<=^\/\/ )(src|node_modules)\/\S+$/gm) ?? [];
+  const sources = builtSources()[file.replace(/^dist\//, '')] ?? [];
   return [file.replace(/^dist(.*)\.js$/, 'src$1.ts'), ...sources].filter(isUnwanted);
 }
 
