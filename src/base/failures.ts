@@ -1,7 +1,7 @@
 /** Logs a failure that keeps repeating only once in a while. */
 import { inContextOf } from './async-context.js';
 import { copyError } from './copy-error.js';
-import { errorMessage, errorStack, shorten } from './errors.js';
+import { errorMessage, errorStack, hideUrlSecrets, shorten } from './errors.js';
 import type { Logger } from './logger.js';
 
 /** Source: guess, so that a log of the last minutes shows a failure that continues. */
@@ -16,7 +16,7 @@ const PER_SOURCE_MAX = 20;
 
 /**
  * Describes anything that was thrown, with its causes: `fetch` and Node's connection errors have the reason only there,
- * and some database clients throw plain objects. Never throws itself.
+ * and some database clients throw plain objects. Hides the secrets of URLs. Never throws itself.
  */
 export function describeFailure(error: unknown): string {
   let text = '';
@@ -27,10 +27,10 @@ export function describeFailure(error: unknown): string {
       if (!text.includes(part)) text += text ? `: ${part}` : part;
       one = cause ?? errors?.[0];
     }
-    return text;
   } catch {
-    return text || errorMessage(error);
+    text ||= errorMessage(error);
   }
+  return hideUrlSecrets(text);
 }
 
 /** Decides when a failure is logged. Clients write their own lines, and load only this class. */

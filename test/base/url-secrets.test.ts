@@ -2,6 +2,7 @@
 import { inspect } from 'node:util';
 import { expect, test } from 'vitest';
 import { GossipError } from '../../src/base/errors.js';
+import { Failures } from '../../src/base/failures.js';
 import { resolveLogger } from '../../src/base/logger.js';
 import { RequestError } from '../../src/messages/request-error.js';
 import { KINDS, startBrowser } from '../client/both-kinds.js';
@@ -34,4 +35,33 @@ test.each(KINDS)("a refused %s never prints its gateway's query", async (kind) =
   const printed = inspect(lines, { depth: 10 });
   expect(printed).toContain('wss://balancer/?***: not authorized');
   expect(printed).not.toContain('secret');
+});
+
+test.each(KINDS)('a refused %s gets the reason of authorize unchanged', async (kind) => {
+  const reason = JSON.stringify({ login: 'https://shop/@ada/login?next=/chat', code: 'EXPIRED' });
+  const gateways = ['wss://balancer/?token=secret'];
+  const { w, client } = await startBrowser(kind, 'ada', { authorize: () => reason }, { gateways });
+  for (const call of [client.whenReady, client.reconnect]) {
+    const error = await w.wait(call.call(client).catch((error) => error));
+    expect(error.message).toContain(reason);
+    expect(inspect(error)).not.toContain('secret');
+  }
+});
+
+test.each([
+  'GET https://api/items?key=secret failed',
+  'first line\nGET https://ada:secret@api/items',
+  `cannot reach redis://:${'secret'.repeat(300)}@cache`,
+])("a logged exception hides its URL's secrets in every field: %#", (text) => {
+  const lines: unknown[] = [];
+  const { error: write } = resolveLogger({ error: (...line) => void lines.push(line) });
+  const frame = '    at run (https://shop/app.js?v=1:10:5)';
+  const error = new Error(text, { cause: new Error(text) });
+  // The stack keeps the first message when a library changes it.
+  error.stack = `Error: ${text}\n${frame}`;
+  error.message = `retried: ${text}`;
+  new Failures({ now: () => 0 }).log(write, 'a handler failed', error);
+  const printed = inspect(lines, { depth: 10 });
+  expect(printed).toContain(frame.trim());
+  expect(printed.replaceAll('url-secrets', '')).not.toContain('secret');
 });

@@ -3,7 +3,7 @@
  * off after failures. A gateway that has asked the leaf to move serves it until the next one does.
  */
 
-import { GossipError, joinFailure } from '../../base/errors.js';
+import { GossipError, joinFailure, withReason } from '../../base/errors.js';
 import {
   DISCONNECTED,
   ID_IN_USE,
@@ -209,7 +209,8 @@ export class Connector {
     const message = `gateway ${url}: ${why}`;
     core.emit({ type: 'log', level: warns ? 'warn' : 'info', message });
     if (triedAll) {
-      leaf.joinFailed(joinFailure(refused ? why : `no gateway could be reached: ${why}`, refused, temporary));
+      const error = joinFailure(refused ? why : `no gateway could be reached: ${why}`, refused, temporary);
+      leaf.joinFailed(refused ? withReason(error, why) : error);
       if (!isKept) this.leaveFormer();
     }
     if (refusedByAll && !this.isServed) {
