@@ -3,6 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { MemberView } from '../../../src/cluster/peers/member-view.js';
 import { defineRequest, type Member } from '../../../src/index.js';
 import { Machine } from '../../../src/protocol/machine.js';
+import type { Core } from '../../../src/protocol/member.js';
 import { MemberRow } from '../../../src/protocol/membership/row.js';
 import { pair, settled } from '../../support/cluster-harness.js';
 import { recordOf } from '../../support/fake-context.js';
@@ -126,6 +127,19 @@ test('every visible change of a table counts as an edit', async () => {
   }
   expect(changes.all).toBeGreaterThan(20);
   expect(changes.uncounted).toBe(0);
+});
+
+test('members() follows hiding, showing and a new address', async () => {
+  const [, a, b] = await pair();
+  const { arrivals, members } = a.shell.core as Core;
+  const address = () => a.members().find(({ id }) => id === b.id)?.address;
+  expect(address()).toBe(b.address);
+  arrivals.hide(b.id);
+  expect(address()).toBeUndefined();
+  arrivals.show(b.id);
+  expect(address()).toBe(b.address);
+  members.setAddress(members.get(b.id) as MemberRow, 'moved:1');
+  expect(address()).toBe('moved:1');
 });
 
 test('one change event follows each batch of events, and closing', async () => {
