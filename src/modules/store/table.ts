@@ -156,6 +156,16 @@ export class Table {
     return live;
   }
 
+  /** The same with their read-only values. */
+  liveValues(kind: Kind, key: string, nowMs: number): [string, unknown][] {
+    const live: [string, unknown][] = [];
+    for (const [field, entries] of this.#fieldsOf(kind, key) ?? []) {
+      const value = visibleOf(kind, entries, nowMs);
+      if (value !== undefined) live.push([field, this.readOnly.of(value)]);
+    }
+    return live;
+  }
+
   /** Their number. Only the first call for a key counts them. */
   countLive(kind: Kind, key: string, nowMs: number): number {
     const fields = this.#fieldsOf(kind, key);
@@ -184,14 +194,7 @@ export class Table {
 
   /** The value that readers see: the latest of concurrent writes, or the sum of a counter. */
   visible(kind: Kind, key: string, field: string, nowMs: number): unknown {
-    let best: Entry | undefined;
-    let sum: number | undefined;
-    for (const entry of this.field(kind, key, field)) {
-      if (!isLive(entry, nowMs)) continue;
-      if (kind === 'counter') sum = (sum ?? 0) + (entry.value as number);
-      else if (!best || compareEntries(entry, best) > 0) best = entry;
-    }
-    return kind === 'counter' ? sum : best?.value;
+    return visibleOf(kind, this.field(kind, key, field), nowMs);
   }
 
   /** The value last reported to watchers. */
@@ -355,6 +358,17 @@ export class Table {
     this.root[0] = (this.root[0] ^ low) >>> 0;
     this.root[1] = (this.root[1] ^ high) >>> 0;
   }
+}
+
+function visibleOf(kind: Kind, entries: readonly Entry[], nowMs: number): unknown {
+  let best: Entry | undefined;
+  let sum: number | undefined;
+  for (const entry of entries) {
+    if (!isLive(entry, nowMs)) continue;
+    if (kind === 'counter') sum = (sum ?? 0) + (entry.value as number);
+    else if (!best || compareEntries(entry, best) > 0) best = entry;
+  }
+  return kind === 'counter' ? sum : best?.value;
 }
 
 function hasValue({ value }: Entry): boolean {

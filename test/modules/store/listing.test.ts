@@ -53,6 +53,8 @@ seeded(2)('listings and sizes always equal a scan', 5, (seed) => {
     expect(table.liveRegisters(prefix, nowMs).map(({ key }) => key)).toEqual(keys.sort());
     const fields = new Set(live.flatMap(({ kind, key, field }) => (kind === 'map' && key === map ? field : [])));
     expect(table.countLive('map', map, nowMs)).toBe(fields.size);
+    const values = table.liveFields('map', map, nowMs).map((field) => [field, table.visible('map', map, field, nowMs)]);
+    expect(table.liveValues('map', map, nowMs)).toEqual(values);
   }
 });
 
@@ -110,6 +112,20 @@ test('only the first read of a size counts fields', async () => {
   map.clear();
   set.delete(1);
   expect([map.size, set.size, scans.mock.calls.length]).toEqual([0, 19, 2]);
+});
+
+test("a map's entries are read-only, and need no look-ups", async () => {
+  const { a } = await stores(1);
+  const map = a.map<object>('m');
+  for (const field of ['b', 'gone', 'a']) map.set(field, { bytes: Uint8Array.of(1) });
+  map.delete('gone');
+  const looks = vi.spyOn(Table.prototype, 'field');
+  const entries = map.entries();
+  expect(looks).not.toHaveBeenCalled();
+  expect(entries.map(([field, value]) => [field, value === map.get(field), Object.isFrozen(value)])).toEqual([
+    ['b', true, true],
+    ['a', true, true],
+  ]);
 });
 
 test('listings follow merges, restores and writes in a loop', async () => {
