@@ -87,3 +87,40 @@ test('its status can be read through a proxy or a copy', () => {
   state.ended();
   expect([proxy.receiving, { ...room }.receiving]).toEqual([false, false]);
 });
+
+const round = (value: number, isFirst = false) => ({
+  isFirst,
+  isLast: true,
+  entries: [{ key: 'a', value: Uint8Array.of(value) }],
+});
+
+async function withState() {
+  const { clock, state, room } = subscribe();
+  const stop = room.on('state', () => {});
+  state.sharedState(round(1, true));
+  await clock.advance(0);
+  const values: unknown[] = [];
+  const follow = () => room.on('state', (entries) => values.push(entries.get('a')));
+  return { clock, state, stop, values, follow };
+}
+
+test('a change may follow a further handler at once', async () => {
+  const { clock, state, values, follow } = await withState();
+  follow();
+  state.sharedState(round(2));
+  await clock.advance(0);
+  expect(values).toEqual([1, 2]);
+});
+
+test.each(['unfollowed', 'cleared'])('new handlers wait for a state that was %s', async (how) => {
+  const { clock, state, stop, values, follow } = await withState();
+  if (how === 'cleared') state.sharedState();
+  else stop();
+  await clock.advance(0);
+  follow();
+  follow();
+  await clock.advance(0);
+  state.sharedState(round(2, true));
+  await clock.advance(0);
+  expect(values).toEqual([2, 2]);
+});
