@@ -23,7 +23,7 @@ const NAMES = ['v0', 'v1', 'v2'];
 const EPOCH_MS = 1_800_000_000_000;
 /** Wall clocks differ by as much at most. */
 const SKEW_MS = 3_600_000;
-/** Between the start of a killed voter and the end of the next one, in a deployment. Source: docs/guide/voters.md, "Replacing voters". */
+/** Between the start of a killed voter and the end of the next one, in a deployment. Source: docs/guide/locks.md, "Replacing voters". */
 const PACE_LEASES = 4;
 /** How often a command is handed on in search of the leader. */
 const HOPS = 6;

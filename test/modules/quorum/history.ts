@@ -6,7 +6,7 @@ import { aliasOf, type Faults, LEASE_MS, type Process, World } from './world.js'
 const HEALED_MS = 30 * LEASE_MS;
 
 const HOUR_MS = 3_600_000;
-/** Between the start of a killed voter and the end of the next one, in a deployment. Source: docs/guide/voters.md, "Replacing voters". */
+/** Between the start of a killed voter and the end of the next one, in a deployment. Source: docs/guide/locks.md, "Replacing voters". */
 const PACE_MS = 4 * LEASE_MS;
 
 /** Draws what happens in a history. */
@@ -37,7 +37,7 @@ function faultsOf(seed: number): Faults {
     lostDisks: often(0.3),
     deployment: undefined,
   };
-  // Tokens go on growing while a minority of clocks shows anything, if the others agree. Source: docs/guide/voters.md, "Voters".
+  // Tokens go on growing while a minority of clocks shows anything, if the others agree.
   if (faults.jumps > 0) faults.skewMs = Math.min(faults.skewMs, 100);
   if (random.unit() < 0.75) return faults;
   const calm = { late: 0, partitions: 0, pauses: 0, crashes: 0, changes: 0, whims: 0, suspensions: 0, jumps: 0 };

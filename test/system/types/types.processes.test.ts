@@ -125,7 +125,7 @@ test('TypeScript and JavaScript of the pages compile against the package', { tim
     'docs/guide/server.md',
     'docs/start.md',
     'docs/guide/groups.md',
-    'docs/guide/voters.md',
+    'docs/guide/schedule.md',
     'docs/guide/locks.md',
     'docs/guide/store.md',
   ]) {
