@@ -39,7 +39,7 @@ export function firstSync(given: FirstSync) {
     syncIntervalMs: 10_000,
     tombstoneMs: 86_400_000,
     clockDriftMaxMs: 60_000,
-    encodedBytes,
+    encodedBytes: given.isSourceLeaf ? undefined : encodedBytes,
   });
   const source = new (given.source ?? Replica)(options('a', 1e6));
   const target = new (given.target ?? Replica)(options('b', cellsMax));
