@@ -50,7 +50,7 @@ test.concurrent('a handler that throws is logged, and responds with 500', async 
       '/chunked': (response) => response.writeHead(200, { 'transfer-encoding': 'chunked', name: '日本' }),
       '/empty': (response) => response.writeHead(204, { name: '日本' }),
       '/pipes': (response) => { Readable.from(['late']).pipe(response); throw new Error('piped'); },
-      '/rejects': async () => { throw new Error('later'); },
+      '/rejects': async () => { throw new Error('later at redis://ada:hunter2@cache'); },
       '/breaks': async (response) => { response.write('half'); await sleep(50); throw new Error('midway'); },
     };
     const handler = withShutdown(await startCluster(), ({ url }, response) => routes[url](response), { noticeMs: 0 });
@@ -72,6 +72,8 @@ test.concurrent('a handler that throws is logged, and responds with 500', async 
     '/breaks 200 cut off',
   ]);
   expect(printed.match(/(?<=the HTTP handler failed: )(at once|later|midway)/g)).toHaveLength(3);
+  expect(printed).toContain('Error: later at redis://***@cache');
+  expect(printed).not.toContain('hunter2');
   expect(printed).not.toContain('still open');
 });
 
