@@ -63,6 +63,7 @@ export async function connect(values: ConnectionValues, environment: Environment
   const complete = found ? found.join : await completeUrls(join, transport, timeoutMs ?? TIMEOUT_MS);
   return connectAdmin({
     transport,
+    hasToken: values.bearer !== undefined,
     isGateway,
     join: complete.map((one) => one.replace(/^((?:srv\+)?https?:\/\/[^/]+)\/?$/i, (_, origin) => origin + path)),
     ciphers: keys.map((key) => createCipher([key, ...keys])),

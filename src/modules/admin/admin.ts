@@ -41,6 +41,8 @@ export interface AdminOptions {
   /** If set, a member with another cluster name is an error. */
   readonly clusterName?: string | undefined;
   readonly timeoutMs?: number | undefined;
+  /** Whether the transport sends a bearer token with each request. */
+  readonly hasToken?: boolean;
   /** Whether an unresponsive address belongs to a gateway. Never rejects. */
   readonly isGateway?: (address: string) => Promise<boolean>;
 }
@@ -97,7 +99,9 @@ export async function connectAdmin(options: AdminOptions): Promise<Operator> {
     const failure = lookups.find((one) => one.status === 'rejected');
     throw failure?.reason ?? new GossipError('ERR_RESOLVE', `found no member behind ${join.join(', ')}`);
   };
-  return operate(new AdminSession(caller, findEntries, timeoutMs), () => transport.close());
+  // Behind a forwarded port or a proxy, or after a rollout, a listed address may be a stranger's. Only TLS tells.
+  const mayEnter = (address: string) => !options.hasToken || /^https:/i.test(caller.dialable(address));
+  return operate(new AdminSession(caller, findEntries, timeoutMs, PLATFORM_CLOCK, mayEnter), () => transport.close());
 }
 
 /** Names the cause when a join address does not respond. */

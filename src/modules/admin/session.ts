@@ -45,12 +45,16 @@ export class AdminSession {
   /** Live members that may relay when the entry cannot, or take its place. */
   #helpers: readonly MemberRef[] = [];
 
-  /** @param findEntries - starts one attempt for each join address. */
+  /**
+   * @param findEntries - starts one attempt for each join address.
+   * @param mayEnter - whether a listed address may replace the join addresses.
+   */
   constructor(
     private readonly caller: Caller,
     private readonly findEntries: () => Promise<Map<string, Promise<Entry>>>,
     readonly timeoutMs: number,
     readonly clock = PLATFORM_CLOCK,
+    private readonly mayEnter = (_address: string) => true,
   ) {}
 
   /** The members at the join addresses, and the processes there that refuse us, with addresses as ids. */
@@ -182,7 +186,8 @@ export class AdminSession {
       this.#entry = await first(attempts.values());
       return attempts;
     } catch (error) {
-      const others = this.#helpers.map(async ({ id, address }): Promise<Entry> => {
+      const allowed = this.#helpers.filter(({ address }) => this.mayEnter(address));
+      const others = allowed.map(async ({ id, address }): Promise<Entry> => {
         const route = this.direct({ id, address });
         await route({ op: 'hello', args: {} }, this.timeoutMs);
         return { id, address, route };
