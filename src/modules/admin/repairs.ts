@@ -1,6 +1,7 @@
 /** The operations that only the CLI has: forgetting a member, recovering a quorum, and listing keys. */
 import { GossipError } from '../../base/errors.js';
 import { type Report, TIMEOUT_MS_MAX } from './calls.js';
+import { earlierDeaths } from './deaths.js';
 import { type AdminSession, withoutRestarted } from './session.js';
 import { quorumLabel, quorumsOf } from './status.js';
 import type { MemberRef, Unanswered } from './types.js';
@@ -18,26 +19,26 @@ export interface Forgotten {
  */
 export async function forgetMember(session: AdminSession, id: string): Promise<Forgotten> {
   const members = await session.members(true);
-  const target = members.find((member) => member.id === id);
+  const listed = members.find((member) => member.id === id);
   const there = members.filter(({ address }) => address === id).map((one) => `${one.id} is ${one.state}`);
-  if (!target && there.length > 0) {
+  if (!listed && there.length > 0) {
     throw new GossipError('ERR_UNKNOWN_MEMBER', `${id} is an address; pass the id: ${there.join(', ')}`);
   }
   const isAlive = (why: string) =>
     new GossipError('ERR_REFUSED', `${id} ${why}; only a member whose process is stopped can be forgotten`);
-  if (target?.state === 'alive' || target?.state === 'suspect') throw isAlive(`is ${target.state}`);
-  const others = members.filter((member) => member !== target);
-  const [{ responses }, responds] = await Promise.all([
-    session.requestAll(others, 'report', () => ({})),
-    // It may run behind a partition, or with another key.
-    target?.library === 'current' &&
-      session.findRoute(target).then(
-        () => true,
-        ({ code }: GossipError) => code === 'ERR_KEY',
-      ),
-  ]);
-  if (responds) throw isAlive(`still responds at ${target?.address}`);
+  if (listed?.state === 'alive' || listed?.state === 'suspect') throw isAlive(`is ${listed.state}`);
+  const others = members.filter((member) => member !== listed);
+  const { responses } = await session.requestAll(others, 'report', () => ({}));
   const reports = responses.map(({ result }) => result);
+  const target = listed ?? (await earlierDeaths(session, members, reports)).find((member) => member.id === id);
+  // It may run behind a partition, or with another key.
+  const responds =
+    target?.library === 'current' &&
+    (await session.findRoute(target).then(
+      () => true,
+      ({ code }: GossipError) => code === 'ERR_KEY',
+    ));
+  if (responds) throw isAlive(`still responds at ${target?.address}`);
   checkAllowed(reports);
   let isKnown = target !== undefined || reports.some(({ stores }) => stores.some((one) => one.missing.includes(id)));
   for (const report of new Map(reports.map((one) => [one.view, one])).values()) {

@@ -3,15 +3,18 @@ import { expect, test, vi } from 'vitest';
 import type { Cluster } from '../../../src/index.js';
 import { adminOf } from '../../../src/modules/admin/admin.js';
 import { agentOf } from '../../../src/modules/admin/agent.js';
+import { forgetMember } from '../../../src/modules/admin/repairs.js';
 import { Harness } from '../../support/cluster-harness.js';
+
+const OPEN = { allowAdminWithoutKey: true };
 
 /** @param address - of the newcomer. The doctor asks members in the order of their addresses. */
 async function afterDeath(address: string, end: 'close' | 'leave' = 'close') {
   const h = new Harness();
-  const [old, victim] = (await h.members(2, (n) => ({ metadata: { name: `w${n}` } }))) as [Cluster, Cluster];
+  const [old, victim] = (await h.members(2, (n) => ({ ...OPEN, metadata: { name: `w${n}` } }))) as [Cluster, Cluster];
   await h.within(victim[end](), 60_000);
   await h.until(() => old.member(victim.id)?.state === 'dead', 120_000);
-  const young = await h.member({ transport: h.network.transport({ address }), join: old.address });
+  const young = await h.member({ ...OPEN, transport: h.network.transport({ address }), join: old.address });
   await h.until(() => young.member(old.id)?.state === 'alive', 60_000);
   expect(young.member(victim.id)).toBeUndefined();
   return { h, old, victim, admin: adminOf(young) };
@@ -29,6 +32,12 @@ test.each(['a', 'z'])('the doctor at address %s names an earlier death', async (
   const { h, admin } = await afterDeath(address);
   const { findings } = await h.within(admin.doctor(), 60_000);
   expect(findings.map(({ message }) => message)).toEqual(['"w1" (m1) is dead']);
+});
+
+test.each(['a', 'z'])('forget at address %s removes an earlier death', async (address) => {
+  const { h, old, victim, admin } = await afterDeath(address);
+  expect(await h.within(forgetMember(admin.session, victim.id), 60_000)).toMatchObject({ unanswered: [] });
+  expect(old.member(victim.id)).toBeUndefined();
 });
 
 test('a member of 0.9.0 is asked for its deaths', async () => {
