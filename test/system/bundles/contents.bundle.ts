@@ -46,6 +46,10 @@ test('scripts keep only licences and annotations as comments', () => {
   expect(missingLicenses(join(project.installed, 'dist'))).toEqual([]);
 });
 
+test('the build keeps the class name that logs show', () => {
+  expect(files.filter((path) => path.endsWith('.js') && textOf(path).includes('class _GossipError'))).toEqual([]);
+});
+
 test('declarations keep their docs, and unreachable ones are left out', () => {
   expect(textOf('dist/cjs/cluster/cluster.d.ts')).toContain('@example');
   expect(files).not.toContain(join('dist/cjs/cli/args.d.ts'));
