@@ -51,6 +51,21 @@ test('the react-native condition selects the same code as browser', async () => 
   expect(await bundle('react-native')).toBe(await bundle('browser'));
 });
 
+test.each(['browser', 'react-native', 'edge-light', 'workerd'])(
+  'deflate needs no zlib under %s beside node',
+  async (condition) => {
+    const { outputFiles } = await build({
+      stdin: { contents: "export * from 'isogossip/compressor/deflate';", resolveDir: project.folder },
+      bundle: true,
+      write: false,
+      format: 'esm',
+      platform: 'node',
+      conditions: [condition],
+    });
+    expect(outputFiles[0]?.text).not.toContain('node:zlib');
+  },
+);
+
 test('the single file adds only the client', async () => {
   const { unpkg, jsdelivr } = JSON.parse(await readFile(join(project.installed, 'package.json'), 'utf8'));
   expect(jsdelivr).toBe(unpkg);
