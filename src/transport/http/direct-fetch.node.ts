@@ -30,7 +30,7 @@ export class DirectFetch {
   readonly #httpProxy = proxyVariable('HTTP_PROXY');
   readonly #httpsProxy = proxyVariable('HTTPS_PROXY');
   readonly #avoidsProxy = this.#httpProxy !== undefined && !isOldBun();
-  readonly #isNode = !('Bun' in globalThis || 'Deno' in globalThis);
+  readonly #isNode = isNode();
   readonly #names: Lookup | undefined;
   #agent: Agent | undefined;
   #tlsAgent: Agent | undefined;
@@ -170,7 +170,13 @@ function proxyVariable(name: string): string | undefined {
 /** Deno may be allowed to connect only to names. */
 function mayDialIps(): boolean {
   const { Deno } = globalThis as Runtime;
-  return Deno ? Deno.permissions.querySync({ name: 'net' }).state === 'granted' : !isOldBun();
+  if (Deno) return Deno.permissions.querySync({ name: 'net' }).state === 'granted';
+  return isNode() || ('Bun' in globalThis && !isOldBun());
+}
+
+/** An edge build may resolve the `node` condition. Its `process` is an imitation, and its `node:http` is incomplete. */
+function isNode(): boolean {
+  return !('Bun' in globalThis || 'Deno' in globalThis) && Boolean(process.versions?.v8);
 }
 
 /** Its `node:http` is built on `fetch`, and uses the proxy too. */

@@ -63,6 +63,27 @@ test('a wrapped handler gets a standard Request', async () => {
   expect(b.host.received).toHaveLength(1);
 });
 
+test('a wrapper that inherits properties is not skipped', async () => {
+  const refuse = async () => new Response(null, { status: 403 });
+  const b = await member((handler, context) => httpListener({ bind })(new Proxy(handler, { apply: refuse }), context));
+  await expect((await member()).transport.send(b.address, FRAME, SEND)).rejects.toThrow(/status 403/);
+  expect(b.host.received).toEqual([]);
+});
+
+test("a page's request without any host is refused", async () => {
+  const request = new Request('http://localhost/', { method: 'POST', headers: { origin: 'http://localhost' } });
+  // As on Bun.
+  Object.defineProperty(request, 'url', { value: '/' });
+  expect((await (await member()).transport.handler(request)).status).toBe(403);
+});
+
+test.each(['http://localhost:1/', 'https://localhost:1/'])('an imitation of Node sends %s with fetch', async (url) => {
+  const versions = vi.spyOn(process, 'versions', 'get').mockReturnValue({ ...process.versions, v8: '' });
+  onTestFinished(() => versions.mockRestore());
+  vi.stubGlobal('fetch', async () => new Response(FRAME));
+  expect(await (await member()).transport.request(url, FRAME, { timeoutMs: 60_000 })).toEqual(FRAME);
+});
+
 test.each([8, 20_000])('%i bytes survive a connection that has just closed', async (bytes) => {
   const { server, url, transport, paths } = await connected();
   server.closeAllConnections();
