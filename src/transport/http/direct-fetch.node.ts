@@ -15,7 +15,10 @@ import { toMessage } from './incoming.node.js';
 
 interface Runtime {
   Bun?: { version: string; semver: { satisfies(version: string, range: string): boolean } };
-  Deno?: { permissions: { querySync(permission: { name: 'env' | 'net'; variable?: string }): { state: string } } };
+  Deno?: {
+    version: { deno: string };
+    permissions: { querySync(permission: { name: 'env' | 'net'; variable?: string }): { state: string } };
+  };
 }
 
 /** An idle connection is closed after this time, before its server does so. Source: the default of Node's `fetch`. */
@@ -29,8 +32,9 @@ const ignore = () => {};
 export class DirectFetch {
   readonly #httpProxy = proxyVariable('HTTP_PROXY');
   readonly #httpsProxy = proxyVariable('HTTPS_PROXY');
-  readonly #avoidsProxy = this.#httpProxy !== undefined && !isOldBun();
-  readonly #isNode = isNode();
+  readonly #hasNodeHttp = hasNodeHttp();
+  readonly #avoidsProxy = this.#httpProxy !== undefined && this.#hasNodeHttp;
+  readonly #isNode = !('Bun' in globalThis || 'Deno' in globalThis);
   readonly #names: Lookup | undefined;
   #agent: Agent | undefined;
   #tlsAgent: Agent | undefined;
@@ -44,7 +48,7 @@ export class DirectFetch {
     private readonly boundHost: () => string | undefined = () => undefined,
     names?: Lookup,
   ) {
-    this.#names = mayDialIps() ? names : undefined;
+    this.#names = this.#hasNodeHttp && mayDialIps() ? names : undefined;
   }
 
   /** As `Transport.prepare`. */
@@ -54,6 +58,7 @@ export class DirectFetch {
 
   /** @param mayRepeat - the server ignores a duplicate of this request. */
   fetch(url: string, init: RequestInit, mayRepeat = false): Promise<HttpResponse> {
+    if (!this.#hasNodeHttp) return fetch(url, init);
     const { protocol, hostname, port, pathname, search } = new URL(url);
     const host = hostname.replace(/^\[|\]$/g, '');
     const isPlain = protocol === 'http:';
@@ -170,17 +175,16 @@ function proxyVariable(name: string): string | undefined {
 /** Deno may be allowed to connect only to names. */
 function mayDialIps(): boolean {
   const { Deno } = globalThis as Runtime;
-  if (Deno) return Deno.permissions.querySync({ name: 'net' }).state === 'granted';
-  return isNode() || ('Bun' in globalThis && !isOldBun());
+  return !Deno || Deno.permissions.querySync({ name: 'net' }).state === 'granted';
 }
 
-/** An edge build may resolve the `node` condition. Its `process` is an imitation, and its `node:http` is incomplete. */
-function isNode(): boolean {
-  return !('Bun' in globalThis || 'Deno' in globalThis) && Boolean(process.versions?.v8);
-}
-
-/** Its `node:http` is built on `fetch`, and uses the proxy too. */
-function isOldBun(): boolean {
-  const { Bun } = globalThis as Runtime;
-  return Bun?.semver.satisfies(Bun.version, '<1.4.0') === true;
+/** Whether the client of `node:http` is complete. */
+function hasNodeHttp(): boolean {
+  const { Bun, Deno } = globalThis as Runtime;
+  // An older one is built on `fetch`, and uses the proxy too.
+  if (Bun) return !Bun.semver.satisfies(Bun.version, '<1.4.0');
+  // An older one ignores `lookup`, and that of 2.5 ends the process when a connection closes within a response.
+  if (Deno) return !/^2\.[0-8]\./.test(Deno.version.deno);
+  // An edge build may resolve the `node` condition, and gets imitations of Node's modules.
+  return Boolean(process.versions?.v8);
 }

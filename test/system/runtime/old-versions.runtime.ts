@@ -1,7 +1,10 @@
 /** The oldest Deno and Bun that the manual names, and an older Deno whose `node:crypto` is faulty. */
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import { textOf } from '../../support/io/docs.js';
-import { bundleForProcess, startProcess } from './members-hosts.js';
+import { after, bundleForProcess, startProcess } from './members-hosts.js';
 import { HAS_OLD_VERSIONS, OLDEST_BUN, OLDEST_DENO, UNSUPPORTED_DENO } from './old-versions.js';
 
 describe.runIf(HAS_OLD_VERSIONS)('old versions', () => {
@@ -13,6 +16,18 @@ describe.runIf(HAS_OLD_VERSIONS)('old versions', () => {
     const [, version] = new RegExp(`${name} (\\S+) or newer`).exec(textOf('docs/install.md')) ?? [];
     expect(line).toBe(`${name} ${version} on linux`);
     expect(await ended).toContain('ok requests between members, compressed one way');
+  });
+
+  test.each([
+    ['Deno', OLDEST_DENO],
+    ['Bun', OLDEST_BUN],
+  ])('half an HTTP response does not end %s', { timeout: 90_000 }, async (_name, [command = '', ...flags]) => {
+    const server = createServer((_request, response) => response.write('half', () => response.destroy()));
+    after(() => server.close());
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    const url = `http://localhost:${(server.address() as AddressInfo).port}/`;
+    const { line } = await startProcess(command, [...flags, await bundleForProcess('request-program'), url]);
+    expect(line).toBe('ERR_UNREACHABLE');
   });
 
   test('no member starts where node:crypto accepts modified packets', async () => {

@@ -7,14 +7,15 @@ import { after, BUN, bundleForProcess, DENO, startProcess } from './members-host
 import { HAS_OLD_VERSIONS, OLDEST_BUN, OLDEST_DENO } from './old-versions.js';
 
 const MET = /^met$/;
+const NAMED = /proxy in HTTP_PROXY unless NO_PROXY lists 127\.0\.0\.1/;
 const RUNTIMES = [
   { name: 'Bun', command: BUN, plain: MET },
   { name: 'Deno', command: DENO, plain: MET },
 ];
 if (HAS_OLD_VERSIONS)
   RUNTIMES.push(
-    { name: 'old Bun', command: OLDEST_BUN, plain: /proxy in HTTP_PROXY unless NO_PROXY lists 127\.0\.0\.1/ },
-    { name: 'old Deno', command: OLDEST_DENO, plain: MET },
+    { name: 'old Bun', command: OLDEST_BUN, plain: NAMED },
+    { name: 'old Deno', command: OLDEST_DENO, plain: NAMED },
   );
 
 test.each(RUNTIMES)('$name avoids the proxy, or names it', { timeout: 90_000 }, async ({ command, plain }) => {
