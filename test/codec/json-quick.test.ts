@@ -60,7 +60,7 @@ test.each([10, 5000])('%i records take one call of the platform each way', (leng
   expect(decoded).toEqual(records);
 });
 
-test.each(['{"1000":0}', '{"a\\"":0}'])('the platform gets no integer or escaped key: %s', (text) => {
+test.each(['{"1000":0}', '{"a\\"":0}', '{"__proto__":0}'])('an unusual key is left to our parser: %s', (text) => {
   const limits = { depthMax: 64, expansionBytesMax: Number.POSITIVE_INFINITY };
   expect(quickParse(text, new TextEncoder().encode(text), limits)).toBeUndefined();
 });

@@ -2,7 +2,7 @@
 import { constants, deflateRawSync, inflateRawSync } from 'node:zlib';
 import fc from 'fast-check';
 import { deflateSync } from 'fflate';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { deflate } from '../../src/compressor/deflate.js';
 import { deflate as nodeDeflate } from '../../src/compressor/deflate.node.js';
 import { inflate } from '../../src/compressor/inflate.js';
@@ -68,6 +68,17 @@ test('the compressor of Node.js reads and refuses the same', () => {
     return outcome(native, damaged) === outcome(portable, damaged);
   });
   fc.assert(property, { numRuns: tries(300) });
+});
+
+test('zlib stops expanding at the declared size', () => {
+  const { compress, decompress } = nodeDeflate();
+  const block = compress(new Uint8Array(100_000));
+  expect((block[4] as number) & 1).toBe(1);
+  block.set([100, 0, 0, 0]);
+  const allocate = vi.spyOn(Buffer, 'allocUnsafe');
+  onTestFinished(() => allocate.mockRestore());
+  expect(() => decompress(block, 100)).toThrow(/longer than it declares/);
+  expect(allocate.mock.calls.length).toBeLessThan(5);
 });
 
 test('a stream of many empty blocks is refused', () => {

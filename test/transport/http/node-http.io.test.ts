@@ -98,6 +98,13 @@ test('a frame for a Go peer is never repeated', async () => {
   expect(paths).toHaveLength(1);
 });
 
+test('a reset of a new connection is not repeated', async () => {
+  const reset = vi.fn<RequestListener>((_, out) => out.destroy());
+  const { url } = await serve(reset);
+  await expect((await member()).transport.send(url, FRAME, SEND)).rejects.toMatchObject({ code: 'ERR_UNREACHABLE' });
+  expect(reset).toHaveBeenCalledOnce();
+});
+
 test('a refused repeat does not prove that nothing arrived', async () => {
   const { server, url, transport } = await connected();
   server.close().closeAllConnections();
