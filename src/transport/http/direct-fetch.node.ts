@@ -132,6 +132,8 @@ function exchange(options: RequestOptions, init: RequestInit, mayRepeat: boolean
     });
     const abort = () => {
       reject(signal?.reason);
+      // Deno would take the end of a kept connection for a failure, and send the request again without a deadline.
+      outgoing.reusedSocket = false;
       outgoing.destroy();
     };
     signal?.addEventListener('abort', abort);

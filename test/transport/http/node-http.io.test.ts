@@ -129,6 +129,18 @@ test.each<[string, RequestListener, object]>([
   await closed;
 });
 
+test('an aborted request ends its silent connection', async () => {
+  const { server, url } = await serve((request) => request.resume());
+  const { transport } = await member();
+  const caller = new AbortController();
+  const sent = transport.request(url, FRAME, { timeoutMs: 60_000, signal: caller.signal });
+  const [{ socket }] = await once(server, 'request');
+  const closed = new Promise((resolve) => socket.once('close', resolve));
+  caller.abort();
+  await expect(sent).rejects.toMatchObject({ code: 'ERR_ABORTED' });
+  await closed;
+});
+
 test('a certificate that nobody has signed is refused', async () => {
   const fixture = (name: string) => readFileSync(new URL(`../../support/fixtures/${name}`, import.meta.url), 'utf8');
   const b = await member(httpListener({ bind, tls: { key: fixture('test-key.pem'), cert: fixture('test-cert.pem') } }));
