@@ -3,7 +3,14 @@
 import { sleep } from '../../base/deadline.js';
 import { whenAborted } from '../../base/drive.js';
 import { DENIED_TEXT, errorMessage } from '../../base/errors.js';
-import { type GatewayTime, gatewayTimeOf, isLeaf, leafUserOf, sendUnless } from '../../cluster/module-host.js';
+import {
+  type GatewayTime,
+  gatewayTimeOf,
+  isLeaf,
+  leafUserOf,
+  sendUnless,
+  settingsOf,
+} from '../../cluster/module-host.js';
 import type { GossipError, Member } from '../../index.js';
 import { SESSION_MS } from './anti-entropy.js';
 import type { Download } from './download.js';
@@ -34,6 +41,8 @@ const WRITER_SAVES_MS = 100;
 
 /** How often a leaf checks whether a response makes progress. Source: a fifth of the shortest timeout. */
 const PROGRESS_MS = RESPONSE_MS / 5;
+/** The share of a send queue that must be free for larger windows. Source: leaves four full windows by default. */
+const FREE_SHARE = 7 / 8;
 
 type Ask = Extract<Effect, { type: 'ask' }>;
 
@@ -85,7 +94,8 @@ export class Network {
     this.#responses.set(ref, (given) => {
       response = given;
     });
-    this.store.driver.dispatch({ type: 'asked', from: from.id, what, message, ref });
+    const isCongested = what === 'pull' && this.#isCongested(from);
+    this.store.driver.dispatch({ type: 'asked', from: from.id, what, message, ref, isCongested });
     this.#responses.delete(ref);
     // A response has no result that would show its failure.
     if (response) this.oversize?.check(response);
@@ -106,6 +116,13 @@ export class Network {
     // An ack promises that the write is on this member's disk, or in its backend.
     if (what === 'put' && (await this.saving.writeBehind?.saved(RESPONSE_MS)) === false) return undefined;
     return response;
+  }
+
+  /** All stores share the send queue for a server, and so do the leaves of that server. What does not fit is lost. */
+  #isCongested({ id, via }: Member): boolean {
+    const { cluster, host } = this.store;
+    const freeBytes = FREE_SHARE * settingsOf(cluster).limits.sendQueueBytesMax;
+    return !host.fitsResponse(via && via !== cluster.id ? via : id, QUERIES.pull.type, freeBytes);
   }
 
   /** Takes the replica's response to the request that it is handling. */
