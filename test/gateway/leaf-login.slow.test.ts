@@ -237,7 +237,7 @@ test('prints each reason for a failed send once', async () => {
     await w.h.clock.advance(100);
   }
   expect(warn.mock.calls).toMatchObject(
-    [/exceeds/, /policy/].map((why) => [
+    [/exceeds/, /"unexposed" is denied/].map((why) => [
       expect.stringContaining('send() failed'),
       { error: expect.stringMatching(why) },
     ]),
