@@ -65,3 +65,11 @@ test.each([
   expect(printed).toContain(frame.trim());
   expect(printed.replaceAll('url-secrets', '')).not.toContain('secret');
 });
+
+test('secrets stay hidden after a polyfill has replaced Error', () => {
+  const native = Error;
+  globalThis.Error = new Proxy(native, {});
+  const { message } = new GossipError('ERR_UNREACHABLE', 'cannot reach redis://user:secret@db');
+  globalThis.Error = native;
+  expect(message).toBe('cannot reach redis://***@db');
+});
