@@ -17,7 +17,7 @@ export class Page {
   #unmeasuredBytes = 0;
 
   /**
-   * @param scale - the requester's window. At 1, nothing is measured.
+   * @param scale - its memory, in times `PAGE_BYTES`. Up to 1, nothing is measured.
    * @param measure - returns the encoded size of entries.
    */
   constructor(

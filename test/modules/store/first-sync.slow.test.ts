@@ -30,6 +30,12 @@ test('a leaf is asked for one page at a time', () => {
   expect(firstSync({ keys: 5000, isSourceLeaf: true })).toMatchObject({ keys: 5000, inFlightMax: 1 });
 });
 
+test('a congested source sends one page for a whole window', () => {
+  const { keys, failed, congestedBytes } = firstSync({ keys: 100, value: 'x'.repeat(30_000), congestedAfter: 9 });
+  expect([keys, failed]).toEqual([100, 0]);
+  expect(congestedBytes.slice(0, 4).reduce((sum, bytes) => sum + bytes)).toBeLessThanOrEqual(PAGE_BYTES);
+});
+
 test('a replica that fills up ends its sync', () => {
   expect(firstSync({ keys: 12_000, cellsMax: 8000, jitterMs: 200 }).keys).toBe(8000);
 });

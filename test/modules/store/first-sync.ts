@@ -20,6 +20,8 @@ interface FirstSync {
   /** Responses are delayed by up to this, so they overtake each other. */
   jitterMs?: number;
   isSourceLeaf?: boolean;
+  /** The source's send queue fills up after this many pages. */
+  congestedAfter?: number;
   /** The limit of the new replica. */
   cellsMax?: number;
   source?: typeof Replica;
@@ -48,13 +50,16 @@ export function firstSync(given: FirstSync) {
     source.table.merge(makeEntry({ ...data, key: `k/${i}`, time: timeAt(START_MS) }, 40 + String(value).length));
 
   const agenda = new EventQueue();
-  const seen = { pages: 0, inFlightMax: 0, pageBytesMax: 0, keys: -1 };
+  const seen = { pages: 0, inFlightMax: 0, pageBytesMax: 0, congestedBytes: [] as number[], keys: -1 };
   let [nowMs, freeMs, inFlight] = [0, 0, 0];
   const respond = ({ what, message, ref }: Extract<Effect, { type: 'ask' }>) => {
-    const effects = source.handle({ type: 'asked', from: 'b', what, message, ref }, nowMs, START_MS + nowMs);
+    const isCongested = seen.pages >= (given.congestedAfter ?? Infinity);
+    const asked = { type: 'asked', from: 'b', what, message, ref, isCongested } as const;
+    const effects = source.handle(asked, nowMs, START_MS + nowMs);
     const response = effects.find((one) => one.type === 'answer')?.message as object;
     const bytes = encodedBytes(response);
     if (what === 'pull') seen.pages++;
+    if (isCongested) seen.congestedBytes.push(bytes);
     seen.pageBytesMax = Math.max(seen.pageBytesMax, bytes);
     seen.inFlightMax = Math.max(seen.inFlightMax, ++inFlight);
     freeMs = Math.max(freeMs, nowMs) + (1000 * bytes) / bytesPerS;
