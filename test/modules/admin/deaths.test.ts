@@ -40,6 +40,13 @@ test.each(['a', 'z'])('forget at address %s removes an earlier death', async (ad
   expect(old.member(victim.id)).toBeUndefined();
 });
 
+test('forget refuses an earlier death whose process responds', async () => {
+  const { h, old, victim, admin } = await afterDeath('a');
+  vi.spyOn(admin.session, 'findRoute').mockResolvedValue(async () => ({}));
+  await expect(h.within(forgetMember(admin.session, victim.id), 60_000)).rejects.toThrow('still responds at m1');
+  expect(old.member(victim.id)?.state).toBe('dead');
+});
+
 test('a member of 0.9.0 is asked for its deaths', async () => {
   const { h, old, victim, admin } = await afterDeath('a');
   const agent = agentOf(old);
