@@ -7,8 +7,8 @@ import { PAGE_SCALE_MAX } from './page.js';
 
 /** Four pages, which are 512 KiB in a send queue. Source: an eighth of a gateway's default `queueBytesMax`. */
 const WINDOW_MAX = 4 * PAGE_SCALE_MAX;
-/** The time that a window should take. Source: a tenth of the timeout for a page. */
-const TARGET_MS = 2000;
+/** The time that a window should take. A leaf's other messages wait behind it. Source: one full page at 1 Mbit/s. */
+const TARGET_MS = 1000;
 /** The most that one response multiplies the window by. Source: guess, a link may pass a short burst faster. */
 const GROWTH_MAX = 4;
 

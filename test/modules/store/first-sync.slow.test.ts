@@ -26,6 +26,10 @@ test('a slow link gets one small page at a time', () => {
   expect(result.pageBytesMax).toBeLessThan(PAGE_BYTES / 3);
 });
 
+test.each([100_000, 140_000, 300_000])('pages block a link of %d bytes/s only briefly', (bytesPerS) => {
+  expect(firstSync({ keys: 100, value: 'x'.repeat(30_000), bytesPerS }).queuedMsMax).toBeLessThan(2000);
+});
+
 test('a leaf is asked for one page at a time', () => {
   expect(firstSync({ keys: 5000, isSourceLeaf: true })).toMatchObject({ keys: 5000, inFlightMax: 1 });
 });

@@ -50,7 +50,7 @@ export function firstSync(given: FirstSync) {
     source.table.merge(makeEntry({ ...data, key: `k/${i}`, time: timeAt(START_MS) }, 40 + String(value).length));
 
   const agenda = new EventQueue();
-  const seen = { pages: 0, inFlightMax: 0, pageBytesMax: 0, congestedBytes: [] as number[], keys: -1 };
+  const seen = { pages: 0, inFlightMax: 0, pageBytesMax: 0, queuedMsMax: 0, congestedBytes: [] as number[], keys: -1 };
   let [nowMs, freeMs, inFlight] = [0, 0, 0];
   const respond = ({ what, message, ref }: Extract<Effect, { type: 'ask' }>) => {
     const isCongested = seen.pages >= (given.congestedAfter ?? Infinity);
@@ -63,6 +63,7 @@ export function firstSync(given: FirstSync) {
     seen.pageBytesMax = Math.max(seen.pageBytesMax, bytes);
     seen.inFlightMax = Math.max(seen.inFlightMax, ++inFlight);
     freeMs = Math.max(freeMs, nowMs) + (1000 * bytes) / bytesPerS;
+    seen.queuedMsMax = Math.max(seen.queuedMsMax, freeMs - nowMs);
     const happen = () => {
       inFlight--;
       if (random.unit() >= loss) input({ type: 'answered', from: 'a', message: response, ref });
