@@ -1,6 +1,6 @@
 /** A leaf joins, changes, leaves and fails like any other member, although only its gateway probes it. */
 import { expect } from 'vitest';
-import { createSimulation } from '../../../src/testing/index.js';
+import { createSimulation, type Simulation } from '../../../src/testing/index.js';
 import { activeView, PING_MS, seen, until, world } from '../../support/sim/cluster.js';
 import { seeded } from '../../support/sim/seeded.js';
 
@@ -79,6 +79,44 @@ test('all members detect a dead leaf within two ping intervals', 5, (seed) => {
     sim.crash(leaf, how);
     until(sim, () => sim.running().every((i) => sim.state(i, leaf) === 'dead'), 2 * PING_MS);
   }
+});
+
+/** How long a leaf has to reach another gateway. */
+const LEAF_MS = 24_000;
+
+/** Sends a request to the leaf each second, for as long as it has to reach another gateway. */
+function poll(sim: Simulation, from: number, leaf: number): void {
+  for (let ms = 0; ms < LEAF_MS; ms += 1000) {
+    expect(sim.state(from, leaf)).toBe('suspect');
+    sim.request(from, leaf, 'there?');
+    sim.run(1000);
+  }
+}
+
+test('failed requests do not keep a stranded leaf suspect', 3, (seed) => {
+  for (const members of [2, 4]) {
+    const { sim, leaves } = world(seed, { members, gateways: 1 });
+    const [leaf = 0] = leaves;
+    sim.crash(0);
+    until(sim, () => sim.state(1, leaf) === 'suspect', 30_000);
+    poll(sim, 1, leaf);
+    expect(sim.state(1, leaf)).toBe('dead');
+  }
+});
+
+test('a polled leaf behind a partition returns when it heals', 3, (seed) => {
+  const { sim, leaves } = world(seed, { gateways: 1 });
+  const [leaf = 0] = leaves;
+  sim.partition([
+    [0, 1, leaf],
+    [2, 3],
+  ]);
+  until(sim, () => sim.state(2, leaf) === 'suspect', 60_000);
+  poll(sim, 2, leaf);
+  expect(sim.state(2, leaf)).toBe('dead');
+  sim.heal();
+  until(sim, () => sim.converged(), 60_000);
+  expect(seen(sim, leaf).filter((what) => /^[01] dead/.test(what))).toEqual([]);
 });
 
 test('dead leaves are forgotten within minutes and stay forgotten', 2, (seed) => {
