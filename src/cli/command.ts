@@ -92,7 +92,7 @@ export async function runCommand(name: string, command: Command, argv: readonly 
       values,
       args: [argument, ...extra],
       async connect() {
-        admin ??= await connect(values as ConnectionValues, process.env);
+        admin ??= await connect(values as ConnectionValues, process.env, (why) => write(errors, [`isogossip: ${why}`]));
         return admin;
       },
       print: (...lines) => write(output, lines),

@@ -41,7 +41,11 @@ export type ConnectionValues = { join?: string[]; key?: string[] } & {
 };
 
 /** @throws GossipError `ERR_OPTION`, `ERR_KEY`, `ERR_ADDRESS` */
-export async function connect(values: ConnectionValues, environment: Environment): Promise<Operator> {
+export async function connect(
+  values: ConnectionValues,
+  environment: Environment,
+  warn = (_message: string) => {},
+): Promise<Operator> {
   const join = readSeeds(values.join ?? readVariable(environment, 'join'));
   const backend = join.length === 0 ? readVariable(environment, 'backend') : undefined;
   if (join.length === 0 && !backend)
@@ -64,6 +68,7 @@ export async function connect(values: ConnectionValues, environment: Environment
   return connectAdmin({
     transport,
     hasToken: values.bearer !== undefined,
+    warn,
     isGateway,
     join: complete.map((one) => one.replace(/^((?:srv\+)?https?:\/\/[^/]+)\/?$/i, (_, origin) => origin + path)),
     ciphers: keys.map((key) => createCipher([key, ...keys])),

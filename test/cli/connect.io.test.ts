@@ -1,4 +1,4 @@
-/** Where the operator's commands send a bearer token after their join address has failed. */
+/** Where the operator's commands send a bearer token when a join address or a relayed call has failed. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -6,6 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../src/cli/connect.js';
 import { createCluster } from '../../src/index.js';
 import { agentOf } from '../../src/modules/admin/agent.js';
+import { forgetMember } from '../../src/modules/admin/repairs.js';
 import { httpTransport } from '../../src/transport/http/http.node.js';
 import { httpListener } from '../../src/transport/http/listener.node.js';
 
@@ -37,4 +38,53 @@ test.each([
   await member.close();
   await expect(admin.members()).rejects.toThrow();
   expect(connections > 0).toBe(isTried);
+});
+
+/** A member that lists a dead one, at whose address a server records the tokens that it gets. */
+async function withDeadMember(listedAs: (own: string, other: string) => string) {
+  const tokens: unknown[] = [];
+  const other = createServer((request, response) => {
+    tokens.push(request.headers.authorization);
+    response.writeHead(404).end();
+  });
+  await once(other.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void other.close().closeAllConnections());
+  const address = `http://127.0.0.1:${(other.address() as AddressInfo).port}/`;
+
+  const transport = httpTransport({ listen: httpListener({ bind: '127.0.0.1:0' }), bearerToken: 'secret' });
+  const member = await createCluster({ transport, allowAdminWithoutKey: true });
+  onTestFinished(() => member.close());
+  const agent = agentOf(member);
+  const run = agent.run.bind(agent);
+  const dead = { id: 'gone', address, state: 'dead', version: '', library: 'current', tags: [], metadata: {} };
+  vi.spyOn(agent, 'run').mockImplementation(async (call) => {
+    const text = JSON.stringify((await run(call)) ?? null);
+    const result = JSON.parse(text.replaceAll(member.address, listedAs(member.address, address)));
+    if (call.op === 'members') result.members.push(dead);
+    return result;
+  });
+
+  const warn = vi.fn();
+  const admin = await connect({ join: [member.address], bearer: 'secret' }, {}, warn);
+  onTestFinished(() => admin.close());
+  const askAll = async () => admin.session.requestAll(await admin.members(), 'hello', () => ({}), { triesDead: true });
+  return { admin, askAll, tokens, warn };
+}
+
+test('behind a forwarded port, listed addresses get no token', async () => {
+  const { admin, askAll, tokens, warn } = await withDeadMember((_, other) => other);
+  expect((await askAll()).unanswered).toMatchObject([{ id: 'gone', reason: 'dead' }]);
+  expect(tokens).toEqual([]);
+  await expect(forgetMember(admin.session, 'gone')).rejects.toThrow('cannot check that gone has stopped');
+  expect(tokens).toEqual([]);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining("pass a member's listed address to --join")]]);
+});
+
+test.each(['127.0.0.1', 'localhost'])('joining a member listed at %s allows direct calls', async (host) => {
+  const { admin, askAll, tokens, warn } = await withDeadMember((own) => own.replace('127.0.0.1', host));
+  await askAll();
+  expect(tokens).toEqual(['Bearer secret']);
+  await expect(forgetMember(admin.session, 'gone')).resolves.toMatchObject({ id: 'gone' });
+  expect(tokens).toHaveLength(2);
+  expect(warn).not.toHaveBeenCalled();
 });

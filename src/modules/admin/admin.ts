@@ -17,6 +17,7 @@ import { addReported, harmlessNotes } from './reported.js';
 import { AdminSession, DEAD, type Entry, withoutRestarted } from './session.js';
 import { summarize } from './status.js';
 import { mergeJournals } from './timeline.js';
+import { TokenGuard } from './token-guard.js';
 import type { Admin, Diagnosis, Finding, Timeline } from './types.js';
 
 /** The default timeout of one request. Source: guess, above a round trip between continents. */
@@ -43,6 +44,8 @@ export interface AdminOptions {
   readonly timeoutMs?: number | undefined;
   /** Whether the transport sends a bearer token with each request. */
   readonly hasToken?: boolean;
+  /** Told once that members were not tried directly, to protect that token. */
+  readonly warn?: (message: string) => void;
   /** Whether an unresponsive address belongs to a gateway. Never rejects. */
   readonly isGateway?: (address: string) => Promise<boolean>;
 }
@@ -82,6 +85,7 @@ export async function connectAdmin(options: AdminOptions): Promise<Operator> {
     limits: DEFAULT_LIMITS,
   });
 
+  const guard = options.hasToken ? new TokenGuard(transport, options.warn ?? (() => {})) : undefined;
   const enter = async (at: string): Promise<Entry> => {
     const route: Entry['route'] = (call, ms) => caller.call(at, undefined, call, ms);
     const hello = (await route({ op: 'hello', args: {} }, timeoutMs).catch(async (error: GossipError) => {
@@ -90,6 +94,7 @@ export async function connectAdmin(options: AdminOptions): Promise<Operator> {
     if (clusterName && hello.clusterName && hello.clusterName !== clusterName) {
       throw new GossipError('ERR_REFUSED', `${at} is in the cluster "${hello.clusterName}", not "${clusterName}"`);
     }
+    guard?.entered(at, caller.dialable(hello.address));
     return { id: hello.id, address: hello.address, route: (call, ms) => caller.call(at, hello.id, call, ms) };
   };
   const findEntries = async (): Promise<Map<string, Promise<Entry>>> => {
@@ -99,9 +104,8 @@ export async function connectAdmin(options: AdminOptions): Promise<Operator> {
     const failure = lookups.find((one) => one.status === 'rejected');
     throw failure?.reason ?? new GossipError('ERR_RESOLVE', `found no member behind ${join.join(', ')}`);
   };
-  // Behind a forwarded port or a proxy, or after a rollout, a listed address may be a stranger's. Only TLS tells.
-  const mayEnter = (address: string) => !options.hasToken || /^https:/i.test(caller.dialable(address));
-  return operate(new AdminSession(caller, findEntries, timeoutMs, PLATFORM_CLOCK, mayEnter), () => transport.close());
+  const mayDial = async (address: string) => guard?.allows(caller.dialable(address)) ?? true;
+  return operate(new AdminSession(caller, findEntries, timeoutMs, PLATFORM_CLOCK, mayDial), () => transport.close());
 }
 
 /** Names the cause when a join address does not respond. */

@@ -39,6 +39,10 @@ export async function forgetMember(session: AdminSession, id: string): Promise<F
       ({ code }: GossipError) => code === 'ERR_KEY',
     ));
   if (responds) throw isAlive(`still responds at ${target?.address}`);
+  if (target?.library === 'current' && target.state !== 'left' && !(await session.mayDial(target.address))) {
+    const fix = "run this on the cluster's network, and pass a member's listed address to --join";
+    throw new GossipError('ERR_REFUSED', `cannot check that ${id} has stopped without exposing the token; ${fix}`);
+  }
   checkAllowed(reports);
   let isKnown = target !== undefined || reports.some(({ stores }) => stores.some((one) => one.missing.includes(id)));
   for (const report of new Map(reports.map((one) => [one.view, one])).values()) {

@@ -47,14 +47,14 @@ export class AdminSession {
 
   /**
    * @param findEntries - starts one attempt for each join address.
-   * @param mayEnter - whether a listed address may replace the join addresses.
+   * @param mayDial - whether calls may go straight to a listed address.
    */
   constructor(
     private readonly caller: Caller,
     private readonly findEntries: () => Promise<Map<string, Promise<Entry>>>,
     readonly timeoutMs: number,
     readonly clock = PLATFORM_CLOCK,
-    private readonly mayEnter = (_address: string) => true,
+    readonly mayDial = async (_address: string) => true,
   ) {}
 
   /** The members at the join addresses, and the processes there that refuse us, with addresses as ids. */
@@ -125,7 +125,10 @@ export class AdminSession {
 
   /** The route to a member's advertised address. */
   direct({ id, address }: MemberRef): Route {
-    return (call, timeoutMs) => this.caller.call(address, id, call, timeoutMs);
+    return async (call, timeoutMs) => {
+      if (await this.mayDial(address)) return this.caller.call(address, id, call, timeoutMs);
+      throw new GossipError('ERR_UNREACHABLE', `${address} was not tried, to protect the bearer token`);
+    };
   }
 
   /**
@@ -186,8 +189,7 @@ export class AdminSession {
       this.#entry = await first(attempts.values());
       return attempts;
     } catch (error) {
-      const allowed = this.#helpers.filter(({ address }) => this.mayEnter(address));
-      const others = allowed.map(async ({ id, address }): Promise<Entry> => {
+      const others = this.#helpers.map(async ({ id, address }): Promise<Entry> => {
         const route = this.direct({ id, address });
         await route({ op: 'hello', args: {} }, this.timeoutMs);
         return { id, address, route };

@@ -103,7 +103,7 @@ test('tries all routes to a dead member at the same time', async () => {
   let [inFlight, most] = [0, 0];
   const silent = async () => {
     most = Math.max(most, ++inFlight);
-    await Promise.resolve();
+    await new Promise((resolve) => setImmediate(resolve));
     inFlight--;
     throw new Error('no response');
   };
