@@ -41,6 +41,7 @@ export default {
   // The two halves of the v1 plug-in are opaque to users; packets are described in docs/internals/protocol/packets.md.
   intentionallyNotExported: [
     'Lookup',
+    'HttpResponse',
     'Additions',
     'EventOf',
     'FieldFor',
