@@ -15,8 +15,8 @@ export const GATEWAY_GUARDS: readonly (Guard & { name: keyof typeof CASES })[] =
   {
     name: 'an absent session alone refuses the visitor',
     file: 'gateway/admission.ts',
-    text: "return 'session' in verdict",
-    without: 'return false',
+    text: "'session' in verdict",
+    without: 'false',
   },
   {
     name: 'no frame, log or trace contains the session',
