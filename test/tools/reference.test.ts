@@ -38,6 +38,11 @@ test('reports a default that it cannot check', () => {
   expect(pageOf('The default is 5 s.', '').problems).toEqual([expect.stringContaining('write its default')]);
 });
 
+test('leaves the reason for a default out', () => {
+  const { page } = pageOf('How long to wait. Default: 5,000 ms, as in the Go library.', '');
+  expect(page).toContain('| `waitMs` | `number` | 5,000 ms | How long to wait. |');
+});
+
 test('reports an option without a description', () => {
   expect(undescribed(pageOf('Default: 5 s.', '').page)).toEqual(['`waitMs`']);
   expect(undescribed(pageOf('How long to wait. Default: 5 s.', '').page)).toEqual([]);

@@ -17,7 +17,12 @@ const INTRO = `# Methods and properties
 This page describes ${Object.keys(TYPES)
   .map((name) => `[${name}](#${name.toLowerCase()})`)
   .join(', ')}.
-See also their [options](options.md), [events](events.md) and [error codes](errors.md).`;
+See also their [options](options.md) and [events](events.md). An [error code](errors.md) stands for a \`GossipError\` with that code.`;
+
+/** Methods whose details are in the manual. The page shows only their first paragraph, and this link. */
+const DETAILS = new Map([
+  ['Cluster.leave', 'See [the steps and their times](../operate/production.md#shutdown-waits).'],
+]);
 
 /** The tags that the page shows besides parameters, with their labels. */
 const LABELS = new Map([
@@ -46,17 +51,19 @@ const typeText = (checker, type) =>
  * @param {import('typescript').TypeChecker} checker
  * @param {string} name
  * @param {import('typescript').Signature} signature
+ * @param {string | undefined} details
  */
-function describeOverload(checker, name, signature) {
+function describeOverload(checker, name, signature, details) {
   const flags = ts.TypeFormatFlags.NoTruncation | ts.TypeFormatFlags.UseSingleQuotesForStringLiteralType;
   const node = signature.getDeclaration();
   /** @type {import('typescript').JSDocParameterTag[]} */
   const tags = ts.getJSDocTags(node);
   const items = tags.flatMap((tag) => {
     const label = tag.tagName.text === 'param' ? `\`${tag.name.getText()}\`:` : LABELS.get(tag.tagName.text);
-    return label ? [`- ${label} ${oneLine(markdownOf(tag.comment)).replace(/^- /, '')}`] : [];
+    return label ? [`- ${label} ${oneLine(markdownOf(tag.comment)).replace(/^(- |GossipError )/, '')}`] : [];
   });
-  return [`\`${name}${checker.signatureToString(signature, node, flags)}\``, docOf(node), items.join('\n')];
+  const doc = details ? `${docOf(node).split('\n\n')[0]} ${details}` : docOf(node);
+  return [`\`${name}${checker.signatureToString(signature, node, flags)}\``, doc, items.join('\n')];
 }
 
 /**
@@ -76,7 +83,12 @@ export function methodsPage({ checker, entries }) {
       if (member.flags & ts.SymbolFlags.Method) {
         if (!docOf(node)) problems.push(`${owner}.${member.name} has no docstring`);
         methods.push(`### ${owner.toLowerCase()}.${member.name}`);
-        for (const one of type.getCallSignatures()) methods.push(...describeOverload(checker, member.name, one));
+        // The page of events describes the overloads of `on` for events.
+        const overloads = type.getCallSignatures().filter(({ parameters }) => parameters[0]?.name !== 'event');
+        const details = DETAILS.get(`${owner}.${member.name}`);
+        for (const one of overloads) methods.push(...describeOverload(checker, member.name, one, details));
+        if (member.name === 'on')
+          methods.push(`It also takes the name of an [event](events.md#${owner.toLowerCase()}).`);
       } else properties.push([`\`${member.name}\``, `\`${typeText(checker, type)}\``, docOf(node)]);
     }
     const fields = properties.length > 0 ? table(['property', 'type', 'description'], properties) : '';

@@ -24,7 +24,11 @@ export function metricsPage(metrics) {
     '',
     '| name | description |',
     '|---|---|',
-    ...rows.map(([name, { help }]) => `| \`${name}\` | ${help} |`),
+    // Several modules have a counter with the same meaning.
+    ...[...new Set(rows.map(([, { help }]) => help))].map((text) => {
+      const names = rows.filter(([, { help }]) => help === text).map(([name]) => `\`${name}\``);
+      return `| ${names.join(', ')} | ${text} |`;
+    }),
   ];
   // What `leaf.*` counts is what `transport.*` counts.
   const rows = Object.entries(metrics).filter(([name]) => !name.startsWith('leaf.'));

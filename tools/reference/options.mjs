@@ -5,7 +5,8 @@ import { defaultsIn, evaluate, statedValue } from './defaults.mjs';
 const INTRO = `# Options and limits
 
 Names that end in \`Ms\` are milliseconds, and sizes are bytes. An invalid option causes \`ERR_OPTION\`.
-The [production guide](../operate/production.md) describes the environment variables.`;
+The [production guide](../operate/production.md) describes the environment variables.
+The options of \`cluster.send\`, \`broadcast\` and \`request\` are described with [those methods](methods.md#cluster).`;
 
 /** Interfaces that a plug-in implements, and that applications do not call. */
 const PLUG_INS = /Transport$|^BunServer$/;
@@ -18,6 +19,21 @@ const KINDS = /^Exposed|^AutomaticVoters$/;
 
 /** Calls that share options are described under the first of them, so these come last, in this order. */
 const BORROWERS = [/^(DataGroup|Counter|Register|StoreMap|StoreSet)\.|^startCluster$/, /^startServer$|^Server\./];
+
+/** Options that a call declares again with the same meaning and default, by the section that describes them. */
+const REPEATED = {
+  createElection: { createQuorum: ['voters', 'leaseMs', 'storage', 'clock', 'random'] },
+  createLocks: { createQuorum: ['clock', 'random'] },
+  'Channels.subscribe': { 'Client.subscribe': ['presence', 'signal'] },
+  webSocketTransport: { connect: ['ticket', 'protocols', 'random'] },
+  createSimulation: { createCluster: ['preset', 'timing', 'limits'] },
+  'Simulation.gateway': { createGateway: ['pingIntervalMs', 'batchMs', 'resumeMs'] },
+  'TestCluster.addGateway': { startServer: ['expose', 'onPublish', 'connectionLimits'] },
+  'TestCluster.addLeaf': { 'TestCluster.connect': ['headers'], connect: ['ticket'] },
+};
+
+/** The reason after a number, as in "256, as in the Go library", which only contributors need. */
+const ORIGIN = /(?<=^\d.*), (as|like|because|which is) .*/;
 
 const code = (text) => `\`${text}\``;
 const format = (value) => (typeof value === 'number' ? value.toLocaleString('en-US') : code(value));
@@ -76,7 +92,8 @@ function* callsOf({ checker, entries }) {
       const tag = options && ts.getJSDocParameterTags(options.valueDeclaration)[0];
       const summary = ts.getTextOfJSDocComment(tag?.comment)?.replace(/^- /, '').replace(/\s+/g, ' ');
       if (fields.some(({ node }) => docOf(node))) yield { path, name, fields };
-      else if (fields.length > 0 && summary) yield { path, name, fields: [], summary };
+      // The page of methods shows that tag for those of a cluster.
+      else if (fields.length > 0 && summary && !name.startsWith('Cluster.')) yield { path, name, fields: [], summary };
     }
   }
 }
@@ -93,15 +110,19 @@ function sectionsOf(api) {
         other.fields.every(({ node }, index) => node === fields[index].node),
     );
     if (same) {
-      if (same.title !== name) same.also.add(name);
+      // A nested object, whose name has a space, links here from its row.
+      if (same.title !== name && !name.includes(' ')) same.also.add(name);
       return same;
     }
     const title = sections.some((other) => other.title === name) ? `${name} (${path.replace('isogossip/', '')})` : name;
-    const own = fields.filter(({ node }) => !homes.has(node));
+    const homeOf = (field) =>
+      homes.get(field.node) ??
+      Object.entries(REPEATED[title] ?? {}).find(([, names]) => names.includes(field.name))?.[0];
+    const own = fields.filter((field) => !homeOf(field));
     const section = { path, title, fields, own, summary, also: new Set(), shared: new Map() };
     sections.push(section);
     for (const field of fields) {
-      const home = homes.get(field.node);
+      const home = homeOf(field);
       if (home) section.shared.set(home, [...(section.shared.get(home) ?? []), field.name]);
       else homes.set(field.node, title);
     }
@@ -166,7 +187,7 @@ function optionsTable(fields) {
     return [
       code(name),
       section ? `[object](#${anchor(section.title)})` : typeOf(node),
-      stated || (isRequired ? '*required*' : ''),
+      stated.replace(ORIGIN, '') || (isRequired ? '*required*' : ''),
       rest,
     ];
   };
@@ -203,11 +224,34 @@ function fixedLimits(checker, { exports }, sections) {
     });
 }
 
+/** Names the options that a section takes from another one, or those that it does not take if they are fewer. */
+function sharedLine(fields, home, names) {
+  const link = `[${home.title}](#${anchor(home.title)})`;
+  const lacking = home.own.filter(({ name }) => !fields.some((field) => field.name === name));
+  if (names.length <= lacking.length + 5) return `As in ${link}: ${names.map(code).join(', ')}.`;
+  const except = lacking.length > 0 ? `, except ${lacking.map(({ name }) => code(name)).join(', ')}` : '';
+  return `It also takes the options of ${link}${except}.`;
+}
+
+/** The entries of `REPEATED` whose other section does not describe the option, or gives it another number. */
+function checkRepeated({ title, fields }, sections) {
+  const defaultIn = (list, name) => {
+    const field = list.find((one) => one.name === name);
+    return field && String(statedValue(splitDefault(docOf(field.node)).stated));
+  };
+  return Object.entries(REPEATED[title] ?? {}).flatMap(([home, names]) => {
+    const { own = [] } = sections.find((other) => other.title === home) ?? {};
+    return names
+      .filter((name) => defaultIn(fields, name) !== defaultIn(own, name))
+      .map((name) => `option ${name} of ${title} differs from that of ${home}; remove it from REPEATED`);
+  });
+}
+
 /** @returns the page, and each default in a docstring that the code does not confirm. */
 export function optionsPage(api) {
   const sections = sectionsOf(api);
   const presets = api.entries.flatMap(({ exports }) => exports).find(({ name }) => name === 'PRESETS');
-  const render = ({ title, own, summary, also, shared }) => [
+  const render = ({ title, fields, own, summary, also, shared }) => [
     `### ${title}`,
     summary,
     also.size > 0 && `Also the options of ${[...also].map(code).join(', ')}.`,
@@ -215,7 +259,13 @@ export function optionsPage(api) {
       (title.endsWith(' timing')
         ? timingTable(own, evaluate(api.checker, presets.symbol.valueDeclaration.initializer))
         : optionsTable(own)),
-    ...[...shared].map(([home, names]) => `As in [${home}](#${anchor(home)}): ${names.map(code).join(', ')}.`),
+    ...[...shared].map(([home, names]) =>
+      sharedLine(
+        fields,
+        sections.find((other) => other.title === home),
+        names,
+      ),
+    ),
   ];
   const body = api.entries.flatMap((entry) => {
     const own = sections.filter(({ path }) => path === entry.path);
@@ -225,11 +275,12 @@ export function optionsPage(api) {
   });
 
   const defaultsOf = defaultsIn(api);
-  const problems = sections.flatMap(({ title, own }) =>
-    own.flatMap(({ name, node }) => {
+  const problems = sections.flatMap(({ title, fields, own }) =>
+    (REPEATED[title] ? fields : own).flatMap(({ name, node }) => {
       const problem = checkDefault(docOf(node), defaultsOf(node));
       return problem ? [`option ${name} of ${title}: ${problem}`] : [];
     }),
   );
+  problems.push(...sections.flatMap((section) => checkRepeated(section, sections)));
   return { page: [INTRO, ...body].filter(Boolean).join('\n\n'), problems };
 }
