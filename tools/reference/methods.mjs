@@ -83,8 +83,10 @@ export function methodsPage({ checker, entries }) {
       if (member.flags & ts.SymbolFlags.Method) {
         if (!docOf(node)) problems.push(`${owner}.${member.name} has no docstring`);
         methods.push(`### ${owner.toLowerCase()}.${member.name}`);
+        /** @type {readonly import('typescript').Signature[]} */
+        const signatures = type.getCallSignatures();
         // The page of events describes the overloads of `on` for events.
-        const overloads = type.getCallSignatures().filter(({ parameters }) => parameters[0]?.name !== 'event');
+        const overloads = signatures.filter(({ parameters }) => parameters[0]?.name !== 'event');
         const details = DETAILS.get(`${owner}.${member.name}`);
         for (const one of overloads) methods.push(...describeOverload(checker, member.name, one, details));
         if (member.name === 'on')
