@@ -5,8 +5,8 @@ import validRange from 'semver/ranges/valid.js';
 import { GossipError } from '../index.js';
 
 const WORD = /^(?!\d+,)[^\s<>=^~*|]+$/;
-/** `coerce` alone would also find a version in `build-77`. */
-const VERSION = /^\d+(\.\d+){0,2}([-+]|$)/;
+/** `coerce` alone would also find a version in `build-77`, and take `1.2.3-_rc` for a release. */
+const VERSION = /^\d+(\.\d+){0,2}([-+][\dA-Za-z][\dA-Za-z.+-]*)?$/;
 
 /** Rewrites what people type and semver refuses: `≥1.2`, `V1.2` and `2027.01`. */
 function normalize(text: string): string {
