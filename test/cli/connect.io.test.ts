@@ -7,8 +7,10 @@ import { connect } from '../../src/cli/connect.js';
 import { createCluster } from '../../src/index.js';
 import { agentOf } from '../../src/modules/admin/agent.js';
 import { forgetMember } from '../../src/modules/admin/repairs.js';
+import { TokenGuard } from '../../src/modules/admin/token-guard.js';
 import { httpTransport } from '../../src/transport/http/http.node.js';
 import { httpListener } from '../../src/transport/http/listener.node.js';
+import type { Transport } from '../../src/transport/transport.js';
 
 test.each([
   { scheme: 'http', bearer: 'secret', isTried: false },
@@ -57,7 +59,9 @@ async function withDeadMember(listedAs: (own: string, other: string) => string) 
   const agent = agentOf(member);
   const run = agent.run.bind(agent);
   const dead = { id: 'gone', address, state: 'dead', version: '', library: 'current', tags: [], metadata: {} };
+  const cutOff = { isOn: false };
   vi.spyOn(agent, 'run').mockImplementation(async (call) => {
+    if (cutOff.isOn) throw new Error('cut off');
     const text = JSON.stringify((await run(call)) ?? null);
     const result = JSON.parse(text.replaceAll(member.address, listedAs(member.address, address)));
     if (call.op === 'members') result.members.push(dead);
@@ -68,7 +72,7 @@ async function withDeadMember(listedAs: (own: string, other: string) => string) 
   const admin = await connect({ join: [member.address], bearer: 'secret' }, {}, warn);
   onTestFinished(() => admin.close());
   const askAll = async () => admin.session.requestAll(await admin.members(), 'hello', () => ({}), { triesDead: true });
-  return { admin, askAll, tokens, warn };
+  return { admin, askAll, tokens, warn, dead, cutOff };
 }
 
 test('behind a forwarded port, listed addresses get no token', async () => {
@@ -77,7 +81,7 @@ test('behind a forwarded port, listed addresses get no token', async () => {
   expect(tokens).toEqual([]);
   await expect(forgetMember(admin.session, 'gone')).rejects.toThrow('cannot check that gone has stopped');
   expect(tokens).toEqual([]);
-  expect(warn.mock.calls).toEqual([[expect.stringContaining("pass a member's listed address to --join")]]);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining("pass a running member's listed address to --join")]]);
 });
 
 test.each(['127.0.0.1', 'localhost'])('joining a member listed at %s allows direct calls', async (host) => {
@@ -87,4 +91,30 @@ test.each(['127.0.0.1', 'localhost'])('joining a member listed at %s allows dire
   await expect(forgetMember(admin.session, 'gone')).resolves.toMatchObject({ id: 'gone' });
   expect(tokens).toHaveLength(2);
   expect(warn).not.toHaveBeenCalled();
+});
+
+test('listed addresses get no token while no join address responds', async () => {
+  const { admin, askAll, tokens, dead, cutOff } = await withDeadMember((own) => own);
+  await askAll();
+  dead.state = 'alive';
+  await admin.members();
+  tokens.length = 0;
+
+  cutOff.isOn = true;
+  await expect(admin.members()).rejects.toThrow();
+  expect(tokens).toEqual([]);
+
+  cutOff.isOn = false;
+  await askAll();
+  expect(tokens).toContain('Bearer secret');
+});
+
+test('a lookup that outlasts the join address proves nothing', async () => {
+  const at = 'http://127.0.0.1:1/';
+  const transport = { lookup: async (_name: string) => [at] } as Transport;
+  const guard = new TokenGuard(transport, () => {});
+  guard.entered(at, 'http://localhost:1/');
+  const isAllowed = guard.allows('http://127.0.0.1:2/');
+  guard.lost();
+  expect(await isAllowed).toBe(false);
 });

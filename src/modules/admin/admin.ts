@@ -94,8 +94,14 @@ export async function connectAdmin(options: AdminOptions): Promise<Operator> {
     if (clusterName && hello.clusterName && hello.clusterName !== clusterName) {
       throw new GossipError('ERR_REFUSED', `${at} is in the cluster "${hello.clusterName}", not "${clusterName}"`);
     }
-    guard?.entered(at, caller.dialable(hello.address));
-    return { id: hello.id, address: hello.address, route: (call, ms) => caller.call(at, hello.id, call, ms) };
+    // Each response counts, because the session keeps its entry through an outage.
+    const responded = (result?: unknown) => {
+      guard?.entered(at, caller.dialable(hello.address));
+      return result;
+    };
+    responded();
+    const { id, address } = hello;
+    return { id, address, route: (call, ms) => caller.call(at, id, call, ms).then(responded) };
   };
   const findEntries = async (): Promise<Map<string, Promise<Entry>>> => {
     const lookups = await Promise.allSettled(join.map(async (one) => (await transport.lookup?.(one)) ?? [one]));
@@ -105,7 +111,8 @@ export async function connectAdmin(options: AdminOptions): Promise<Operator> {
     throw failure?.reason ?? new GossipError('ERR_RESOLVE', `found no member behind ${join.join(', ')}`);
   };
   const mayDial = async (address: string) => guard?.allows(caller.dialable(address)) ?? true;
-  return operate(new AdminSession(caller, findEntries, timeoutMs, PLATFORM_CLOCK, mayDial), () => transport.close());
+  const session = new AdminSession(caller, findEntries, timeoutMs, PLATFORM_CLOCK, mayDial, () => guard?.lost());
+  return operate(session, () => transport.close());
 }
 
 /** Names the cause when a join address does not respond. */

@@ -48,6 +48,7 @@ export class AdminSession {
   /**
    * @param findEntries - starts one attempt for each join address.
    * @param mayDial - whether calls may go straight to a listed address.
+   * @param onLost - called when no join address responds, before other members are tried.
    */
   constructor(
     private readonly caller: Caller,
@@ -55,6 +56,7 @@ export class AdminSession {
     readonly timeoutMs: number,
     readonly clock = PLATFORM_CLOCK,
     readonly mayDial = async (_address: string) => true,
+    private readonly onLost = () => {},
   ) {}
 
   /** The members at the join addresses, and the processes there that refuse us, with addresses as ids. */
@@ -189,6 +191,7 @@ export class AdminSession {
       this.#entry = await first(attempts.values());
       return attempts;
     } catch (error) {
+      this.onLost();
       const others = this.#helpers.map(async ({ id, address }): Promise<Entry> => {
         const route = this.direct({ id, address });
         await route({ op: 'hello', args: {} }, this.timeoutMs);

@@ -1,7 +1,7 @@
 /**
  * Decides which listed addresses may get the operator's bearer token. Behind a forwarded port or a proxy, a listed
  * address may be a stranger's. So the token goes there in clear only from the cluster's own network, which is proved
- * by a member that has responded at the `http:` address that it lists.
+ * by a member that has responded at the `http:` address that it lists. The proof ends when no join address responds.
  */
 import type { Transport } from '../../transport/transport.js';
 
@@ -27,6 +27,12 @@ export class TokenGuard {
     if (IN_CLEAR.test(at) && IN_CLEAR.test(listed)) this.#listed.set(at, listed);
   }
 
+  /** Records that no join address responds. The operator may have left the network, or the cluster may be gone. */
+  lost(): void {
+    this.#listed.clear();
+    this.#isInside = false;
+  }
+
   async allows(address: string): Promise<boolean> {
     if (!IN_CLEAR.test(address) || this.#isInside) return true;
     const matches = await Promise.all(Array.from(this.#listed, ([at, listed]) => this.#leadsTo(listed, at)));
@@ -34,7 +40,7 @@ export class TokenGuard {
     else if (!this.#hasWarned) {
       this.#hasWarned = true;
       const why = 'members were not tried at their listed http: addresses, where a stranger might get the bearer token';
-      this.warn(`${why}; on the cluster's network, pass a member's listed address to --join`);
+      this.warn(`${why}; on the cluster's network, pass a running member's listed address to --join`);
     }
     return this.#isInside;
   }
@@ -43,7 +49,8 @@ export class TokenGuard {
   async #leadsTo(listed: string, at: string): Promise<boolean> {
     try {
       const resolved = (await this.transport.lookup?.(listed)) ?? [listed];
-      return resolved.some((one) => new URL(one).origin === new URL(at).origin);
+      // `lost` may have been called during the lookup.
+      return this.#listed.has(at) && resolved.some((one) => new URL(one).origin === new URL(at).origin);
     } catch {
       return false;
     }
