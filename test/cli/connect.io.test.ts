@@ -111,10 +111,20 @@ test('listed addresses get no token while no join address responds', async () =>
 
 test('a lookup that outlasts the join address proves nothing', async () => {
   const at = 'http://127.0.0.1:1/';
-  const transport = { lookup: async (_name: string) => [at] } as Transport;
+  const transport = { lookup: async (_name: string) => [at] } as unknown as Transport;
   const guard = new TokenGuard(transport, () => {});
   guard.entered(at, 'http://localhost:1/');
   const isAllowed = guard.allows('http://127.0.0.1:2/');
   guard.lost();
   expect(await isAllowed).toBe(false);
+});
+
+test.each([
+  { why: 'TLS also works from outside', at: 'https://127.0.0.1:1/', lookup: async (name: string) => [name] },
+  { why: 'the lookup fails', at: 'http://127.0.0.1:1/', lookup: () => Promise.reject(new Error('no DNS')) },
+])('a listed join address proves nothing if $why', async ({ at, lookup }) => {
+  const guard = new TokenGuard({ lookup } as unknown as Transport, () => {});
+  guard.entered(at, at);
+  expect(await guard.allows('http://127.0.0.1:2/')).toBe(false);
+  expect(await guard.allows('srv+http://members.invalid/')).toBe(false);
 });
