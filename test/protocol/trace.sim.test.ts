@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 61ff7b8d62cefbfe, told 4fff5b25, counters 8edd3a4e"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 0a5f8a122c69cb33, told 4a2be875, counters b0542643"`);
 });
 
 test('Go peers among members', () => {
@@ -63,7 +63,7 @@ test('Go peers among members', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames ab03cb16ed5e84f3, told 1e8ea911, counters 7b800e49"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 65ab5142d03f8933, told a86a9e98, counters 899041ce"`);
 });
 
 test('leaves whose gateway dies', () => {
@@ -75,5 +75,5 @@ test('leaves whose gateway dies', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames b741b73d683d7117, told 8ae86978, counters 83159730"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 3eec0d681d2ed370, told f8336e56, counters 0335e9c1"`);
 });

@@ -31,7 +31,7 @@ interface ProbeContext extends Context {
   readonly goRules: PingContext['goRules'];
   /** Told when the first UDP ping timed out, but the target (`datagram`) or a helper (`any`) acknowledged later. */
   readonly paths: { doubt(row: MemberRow, path: 'datagram' | 'any'): void };
-  readonly suspicion: Pick<SuspicionTable, 'suspect' | 'refused'>;
+  readonly suspicion: Pick<SuspicionTable, 'suspect' | 'refused' | 'tell'>;
   readonly doubts?: { readonly servers: { silent(row: MemberRow): void } };
 }
 
@@ -180,6 +180,7 @@ class ProbeRound implements PendingAck {
       other.state === 'alive' && other.address !== row.address && (row.dialect === 'native' || other.bilingual);
     if (this.#helpers.length === 0)
       this.#helpers = context.random.sample(context.members.natives(), context.timing.indirectProbes, fits);
+    context.suspicion.tell(this.#helpers, row);
     const packet = { type: 'ping-req', seq: this.seq, from: context.self.id, target: row.id, dial } as const;
     context.send(this.#helpers, packet, false);
   }

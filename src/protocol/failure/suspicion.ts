@@ -10,7 +10,7 @@ import type { MemberId } from '../../base/member-id.js';
 import type { Context, MemberLookup } from '../context.js';
 import { log } from '../log.js';
 import type { Members } from '../membership/members.js';
-import type { MemberRow } from '../membership/row.js';
+import { type MemberRow, stateUpdate } from '../membership/row.js';
 import type { LocalHealth } from './local-health.js';
 import type { Pings } from './pings.js';
 
@@ -97,6 +97,17 @@ export class SuspicionTable {
      */
     const EVIDENCE: MemberId = 'evidence';
     if (evidence) this.confirm(row, EVIDENCE, true);
+  }
+
+  /**
+   * Sends a running suspicion to the helpers of a probe, whose pings pass it on. A suspect that we cannot reach may have
+   * missed the gossip, and could then never refute.
+   */
+  tell(helpers: readonly MemberRow[], row: MemberRow): void {
+    const { context } = this;
+    const [accuser] = this.#running.get(row.id)?.witnesses ?? [];
+    if (accuser)
+      context.send(helpers, { type: 'news', from: context.self.id, news: [stateUpdate(row, accuser)] }, false);
   }
 
   /**

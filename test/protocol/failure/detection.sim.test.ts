@@ -62,6 +62,26 @@ test('indirect probes cheaply bridge a cut between two members', 3, (seed) => {
   }
 });
 
+test('a suspect that missed the gossip learns through a helper', 5, (seed) => {
+  const sim = joined(seed, 3, {}, { preset: 'local' });
+  sim.run(2000);
+  // Member 1 hears the others, but its probes and its gossip are lost.
+  sim.cut(1, 0, 'one');
+  sim.cut(1, 2, 'one');
+  const { incarnation } = sim.record(1, 2);
+  sim.inject(1, {
+    type: 'news',
+    from: sim.id(0),
+    news: [{ kind: 'state', id: sim.id(2), incarnation, state: 'suspect', by: sim.id(1) }],
+  });
+  sim.run(400);
+  expect([sim.state(1, 2), sim.state(0, 2)]).toEqual(['suspect', 'alive']);
+  sim.heal();
+  sim.cut(1, 2, 'one');
+  sim.run(30_000);
+  expect(seenAs(sim, 'dead')).toEqual([]);
+});
+
 test('a slow member neither dies nor declares others dead', 2, (seed) => {
   const sim = joined(seed, 10);
   sim.slow(4, 900);

@@ -41,6 +41,7 @@ describe('probe', () => {
       suspicion: {
         suspect: (row: MemberRow, helpers: readonly string[]) => verdicts.push([row.id, helpers.length]),
         refused: (_: MemberRow, hard: boolean) => verdicts.push(hard ? 'hard' : 'soft'),
+        tell() {},
       },
     });
     const nack = (seq: number, by: number, refused: boolean) =>
