@@ -7,7 +7,7 @@ import { PLATFORM_CLOCK } from '../base/io-clock.js';
 import type { Admin } from '../modules/admin/types.js';
 import { createRateMeter } from './rates.js';
 import { createReader } from './reading.js';
-import { namesOf, toEvents, toFindings, toOverview, withEarlierDeaths } from './rows.js';
+import { namesOf, toEvents, toFindings, toOverview, withEarlierDeaths, withUnexplained } from './rows.js';
 import type { Reading, View } from './view.js';
 
 /** The interval of each call is `perMemberMs` times the number of servers, and at least `leastMs`. */
@@ -41,13 +41,14 @@ export function createFeed(admin: Admin, now: () => number): () => Promise<Readi
     return list;
   }
 
-  /** The ids of the dead servers, and the names of the failing requests. */
+  /** The ids of the servers at dead servers' addresses, which a restart changes, and the names of the failing requests. */
   function faults(): string {
     const report = status.latest().value?.report;
     const all = withEarlierDeaths(members.latest().value ?? [], report);
-    const dead = all.flatMap(({ id, via, state }) => (!via && state === 'dead' ? id : []));
+    const addresses = new Set(all.flatMap(({ address, via, state }) => (!via && state === 'dead' ? address : [])));
+    const ids = all.flatMap(({ id, address, via }) => (!via && addresses.has(address) ? id : []));
     const failing = (report?.calls ?? []).flatMap(({ request, failingAt }) => (failingAt.length > 0 ? request : []));
-    return [...dead, ...failing].sort().join();
+    return [...ids, ...failing].sort().join();
   }
 
   async function readDoctor() {
@@ -80,9 +81,11 @@ export function createFeed(admin: Admin, now: () => number): () => Promise<Readi
         error: list.error ?? reports.error,
       },
       rates: convert(reports, ({ rates }) => rates),
-      findings: convert(doctor.latest(), (check) =>
-        toFindings(check.diagnosis, namesOf(all), check.faults !== faults()),
-      ),
+      findings: convert(doctor.latest(), ({ diagnosis, faults: checked }) => {
+        const outdated = checked !== faults();
+        const current = outdated ? diagnosis : withUnexplained(diagnosis, all, reports.value?.report);
+        return toFindings(current, namesOf(all), outdated);
+      }),
       timeline: convert(events.latest(), (timeline) => toEvents(timeline, all)),
     };
     return JSON.stringify(view);

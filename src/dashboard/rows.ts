@@ -1,5 +1,6 @@
 /** Converts the results of admin calls to the page's rows, and limits their number and length. */
 import { printable } from '../base/line-logger.js';
+import { quoted } from '../modules/admin/names.js';
 import type {
   CallStatus,
   ClusterReport,
@@ -45,7 +46,9 @@ const SIGNS: Record<TimelineEvent['type'], string> = {
 
 /** Shortens a string, and replaces characters that could reorder or hide the text around it. */
 function text(value: string, charsMax = NAME_CHARS_MAX): string {
-  return printable(value.length > charsMax ? `${value.slice(0, charsMax - 1)}…` : value);
+  if (value.length <= charsMax) return printable(value);
+  // The cut must not leave half of a surrogate pair.
+  return printable(`${value.slice(0, charsMax - 1).replace(/[\ud800-\udbff]$/, '')}…`);
 }
 
 function first<T, R>(all: readonly T[], max: number, toRow: (one: T) => R): Rows<R> {
@@ -176,6 +179,29 @@ function metadataPairs(metadata: MemberInfo['metadata'], name: string): MemberRo
     .slice(0, METADATA_KEYS_MAX)
     .map(([key, value]) => [text(key), text(typeof value === 'string' ? value : JSON.stringify(value))] as const);
   return entries.length > pairs.length ? [...pairs, ['…', `${entries.length - pairs.length} more keys`]] : pairs;
+}
+
+/**
+ * Adds notes for the faults that the totals count, but the doctor does not mention. It ignores a dead server that was
+ * replaced, and can miss a request that fails about half of the time.
+ */
+export function withUnexplained(
+  diagnosis: Diagnosis,
+  members: readonly MemberInfo[],
+  report: ClusterReport | undefined,
+): Diagnosis {
+  const name = namesOf(members);
+  const notes = [...(diagnosis.notes ?? [])];
+  const said = [...diagnosis.findings.map(({ message }) => message), ...notes].join();
+  for (const { request, failingAt } of report?.calls ?? []) {
+    if (failingAt.length > 0 && !said.includes(quoted(request)))
+      notes.push(`request ${quoted(request)} is failing at ${someNames(failingAt, name)}`);
+  }
+  const found = new Set(diagnosis.findings.flatMap((finding) => finding.members));
+  const dead = members.flatMap(({ id, via, state }) => (!via && state === 'dead' && !found.has(id) ? id : []));
+  if (dead.length > 0)
+    notes.push(`listed as dead, but needs no repair, as after a restart under a new id: ${someNames(dead, name)}`);
+  return { ...diagnosis, notes };
 }
 
 /** Converts the doctor's findings and notes. */

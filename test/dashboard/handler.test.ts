@@ -93,6 +93,35 @@ test('counts, lists and names a server that died earlier', async () => {
   expect((await poll()).overview.value?.states).toEqual({ alive: 3 });
 });
 
+test('notes a failing request that the doctor has missed', async () => {
+  const { data, poll } = setUp(3);
+  data.calls = [{ request: 'price', calls: 20, failures: { ERR_HANDLER: 10 }, failingAt: [member(0).id] }];
+  await poll(10_000);
+  const notes = { rows: ['request "price" is failing at api-0'] };
+  expect((await poll()).findings.value).toMatchObject({ notes, outdated: false });
+});
+
+test('explains a dead server that has restarted at its address', async () => {
+  const { data, poll } = setUp(2);
+  const dead = member(2, { state: 'dead' });
+  data.members.push(dead);
+  data.findings = [{ code: 'member-dead', members: [dead.id], message: 'cause', fix: 'fix' }];
+  await poll(10_000);
+  expect((await poll()).findings.value).toMatchObject({ total: 1, notes: { rows: [] }, outdated: false });
+  data.members = [...data.members, member(3, { address: dead.address })];
+  data.findings = [];
+  await poll(10_000);
+  const { overview, findings } = await poll();
+  expect(overview.value?.states).toEqual({ alive: 3, dead: 1 });
+  expect(findings.value).toMatchObject({ total: 0, notes: { rows: [expect.stringMatching(/no repair.*api-2$/)] } });
+});
+
+test('shortens a name without splitting an emoji', async () => {
+  const { data, poll } = setUp(0);
+  data.members.push(member(0, { metadata: { name: '😀'.repeat(50) } }));
+  expect((await poll()).overview.value?.members.rows[0]?.name).toBe(`${'😀'.repeat(39)}…`);
+});
+
 test('the totals count servers, and no tabs', async () => {
   const { data, poll } = setUp(1);
   const via = member(0).id;
