@@ -36,7 +36,8 @@ function note([sign, text]: Line): void {
   addLine(at('log'), line);
 }
 
-function showChat(from: Person, text: string, how: string): void {
+/** @returns the line's heading. */
+function showChat(from: Person, text: string, how: string): HTMLElement {
   const line = document.createElement('p');
   line.className = `colour-${from.colour}${from.mine ? ' mine' : ''}`;
   const who = document.createElement('strong');
@@ -46,6 +47,7 @@ function showChat(from: Person, text: string, how: string): void {
   words.textContent = text;
   line.append(who, words);
   addLine(at('chat'), line);
+  return who;
 }
 
 async function run(welcome: Welcome): Promise<void> {
@@ -162,15 +164,16 @@ async function run(welcome: Welcome): Promise<void> {
     const input = at<HTMLInputElement>('text');
     const text = textOf(input.value);
     if (!text) return;
+    if (!running) return write(at('unsent'), 'Not sent: the demo has ended.');
     const to = at<HTMLSelectElement>('to').value;
     const isGone = to !== '' && !others().includes(to);
     write(at('unsent'), isGone ? `Not sent: ${nameOf(to)} is not here. Wait, or choose somebody else.` : '');
     if (isGone) return;
     picture.travel(to ? 'direct' : 'broadcast', cluster.id, to ? [to] : others());
     picture.say(cluster.id, text);
-    showChat(me(), text, to ? ` to ${nameOf(to)} alone` : '');
+    const heading = showChat(me(), text, to ? ` to ${nameOf(to)} alone` : '');
     const sent = to ? cluster.send(to, chat, { text }) : cluster.broadcast(chat, { text });
-    sent.catch((error) => write(at('unsent'), `"${text}" was not sent: ${error.message}`));
+    sent.catch((error) => heading.append(` (may not have arrived: ${error.message})`));
     input.value = '';
   });
 

@@ -1,4 +1,5 @@
 /** The demo's page in three real browsers, with automated layout and accessibility checks. */
+import type { ChildProcess } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { createMembers } from '../../../demo/members.mjs';
@@ -247,6 +248,30 @@ test('the page reports a missing token', async () => {
   }
 });
 
+test('a message that fails stays marked in the chat', async () => {
+  const cleo = members.all[2] as (typeof members.all)[number];
+  // The previous test has killed the leader.
+  for (const member of members.all) if (member.phase === 'stopped') members.start(member);
+  const browser = await browsers.chromium();
+  try {
+    const tab = await browser.newPage({ reducedMotion: 'reduce' });
+    await tab.goto(page.url);
+    await tab.getByLabel('To', { exact: true }).selectOption({ label: 'Cleo' });
+    await tab.getByLabel('Message').fill('too late');
+    (cleo.child as ChildProcess | undefined)?.kill('SIGSTOP');
+    await tab.getByLabel('Message').press('Enter');
+    members.kill(cleo);
+    const mark = tab.getByRole('log', { name: 'Chat' }).getByText('to Cleo alone (may not have arrived');
+    await mark.waitFor();
+    await tab.getByLabel('Message').fill('the next one');
+    expect(await mark.count()).toBe(1);
+    await tab.getByRole('button', { name: 'Restart Cleo' }).click();
+    await expect.poll(() => cleo.phase, { timeout: SEE_MS }).toBe('running');
+  } finally {
+    await browser.close();
+  }
+}, 120_000);
+
 // The last test, because it ends the demo.
 test('without a gateway, the page restarts one and shows the end', async () => {
   const browser = await browsers.chromium();
@@ -262,6 +287,10 @@ test('without a gateway, the page restarts one and shows the end', async () => {
     await tab.getByText(/^Nobody leads.* Restart Ben/).waitFor();
     page.close();
     await tab.getByRole('status').getByText('The demo has ended').waitFor();
+    await tab.getByLabel('Message').fill('anybody there?');
+    await tab.getByLabel('Message').press('Enter');
+    await tab.getByText('Not sent: the demo has ended').waitFor();
+    expect(await tab.getByLabel('Message').inputValue()).toBe('anybody there?');
   } finally {
     await browser.close();
   }
