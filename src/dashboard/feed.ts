@@ -41,12 +41,14 @@ export function createFeed(admin: Admin, now: () => number): () => Promise<Readi
     return list;
   }
 
-  /** The ids of the servers at dead servers' addresses, which a restart changes, and the names of the failing requests. */
+  /** The dead servers, those that took their addresses, and the names of the failing requests. */
   function faults(): string {
     const report = status.latest().value?.report;
     const all = withEarlierDeaths(members.latest().value ?? [], report);
-    const addresses = new Set(all.flatMap(({ address, via, state }) => (!via && state === 'dead' ? address : [])));
-    const ids = all.flatMap(({ id, address, via }) => (!via && addresses.has(address) ? id : []));
+    const dead = all.filter(({ via, state }) => !via && state === 'dead');
+    const addresses = new Set(dead.map(({ address }) => address));
+    const successors = all.filter(({ address, via, state }) => !via && state === 'alive' && addresses.has(address));
+    const ids = [...dead, ...successors].map(({ id, state }) => `${id} ${state}`);
     const failing = (report?.calls ?? []).flatMap(({ request, failingAt }) => (failingAt.length > 0 ? request : []));
     return [...ids, ...failing].sort().join();
   }

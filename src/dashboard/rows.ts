@@ -199,8 +199,9 @@ export function withUnexplained(
   }
   const found = new Set(diagnosis.findings.flatMap((finding) => finding.members));
   const dead = members.flatMap(({ id, via, state }) => (!via && state === 'dead' && !found.has(id) ? id : []));
-  if (dead.length > 0)
-    notes.push(`listed as dead, but needs no repair, as after a restart under a new id: ${someNames(dead, name)}`);
+  // The lack of a finding does not prove that the server needs no repair.
+  const why = 'the doctor omits restarted servers, and those of a cluster with a backend';
+  if (dead.length > 0) notes.push(`listed as dead, without a finding (${why}): ${someNames(dead, name)}`);
   return { ...diagnosis, notes };
 }
 

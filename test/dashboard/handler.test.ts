@@ -113,7 +113,23 @@ test('explains a dead server that has restarted at its address', async () => {
   await poll(10_000);
   const { overview, findings } = await poll();
   expect(overview.value?.states).toEqual({ alive: 3, dead: 1 });
-  expect(findings.value).toMatchObject({ total: 0, notes: { rows: [expect.stringMatching(/no repair.*api-2$/)] } });
+  expect(findings.value).toMatchObject({
+    total: 0,
+    notes: { rows: [expect.stringMatching(/^listed as dead.*api-2$/)] },
+  });
+});
+
+test('checks again when a restarted server crashes again', async () => {
+  const { data, poll } = setUp(2);
+  const dead = member(2, { state: 'dead' });
+  const restarted = member(3, { address: dead.address });
+  data.members.push(dead, restarted);
+  await poll(10_000);
+  expect((await poll()).findings.value).toMatchObject({ total: 0, outdated: false });
+  data.members = [member(0), member(1), dead, { ...restarted, state: 'dead' }];
+  data.findings = [{ code: 'member-dead', members: [restarted.id], message: 'cause', fix: 'fix' }];
+  expect((await poll(10_000)).findings.value).toMatchObject({ notes: { rows: [] }, outdated: true });
+  expect((await poll()).findings.value).toMatchObject({ total: 1, outdated: false });
 });
 
 test('shortens a name without splitting an emoji', async () => {
