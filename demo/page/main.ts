@@ -64,9 +64,13 @@ async function run(welcome: Welcome): Promise<void> {
   /** Members as they were in the last event about them. */
   const told = new Map<string, Person>();
   const byId = (id: string) => people.find((person) => person.id === id);
+  /** A tab that shares its name also gets the end of its id. */
   const nameOf = (id: string) => {
     const member = cluster.member(id);
-    return member ? personOf(member, cluster, welcome).name : (byId(id)?.name ?? 'somebody');
+    const person = member ? personOf(member, cluster, welcome) : byId(id);
+    if (!person) return 'somebody';
+    const isShared = person.kind === 'tab' && people.some((other) => other.id !== id && other.name === person.name);
+    return isShared ? `${person.name} #${id.slice(-4)}` : person.name;
   };
   const me = () => personOf(cluster.self, cluster, welcome);
   const others = () => people.filter(({ mine, state }) => !mine && state === 'alive').map(({ id }) => id);
@@ -96,7 +100,8 @@ async function run(welcome: Welcome): Promise<void> {
 
   function show(): void {
     people = everybody(cluster, welcome, leaderId);
-    const { name, via } = me();
+    const name = nameOf(cluster.id);
+    const { via } = me();
     const connected = cluster.status === 'connected' && running !== undefined;
     document.body.classList.toggle('offline', !connected);
     const drawn = people.filter(({ state }) => state !== 'unknown');
@@ -151,7 +156,7 @@ async function run(welcome: Welcome): Promise<void> {
     const person = personOf(from, cluster, welcome);
     picture.travel(direct ? 'direct' : 'broadcast', from.id, direct ? [cluster.id] : [cluster.id, ...others()]);
     picture.say(from.id, text);
-    showChat(person, text, direct ? ' to you only' : '');
+    showChat({ ...person, name: nameOf(from.id) }, text, direct ? ' to you only' : '');
   });
   cluster.handle(howAreYou, ({ from }) => {
     void picture.travel('question', from.id, [cluster.id]).then(() => picture.travel('answer', cluster.id, [from.id]));

@@ -159,6 +159,8 @@ test('all themes and widths pass layout, CSP and axe checks', async () => {
           );
         });
         expect(found, `${colorScheme}, ${width}`).toEqual([]);
+        const link = await tab.getByRole('link', { name: 'Open the dashboard' }).boundingBox();
+        if (width === 360) expect(link?.height).toBeGreaterThanOrEqual(44);
         // The page must fit with text at 200%, and touch targets must be large enough.
         const large = await tab.evaluate(() => {
           const heights = [...document.querySelectorAll('button, select, #text, fieldset label')].map(
@@ -207,6 +209,29 @@ test('a private message to a reloaded tab goes to nobody', async () => {
     const heard = () => members.all[2]?.heard;
     await expect.poll(heard, { timeout: SEE_MS }).toContain('no secret');
     expect(heard()).not.toContain('a secret');
+  } finally {
+    await browser.close();
+  }
+}, 120_000);
+
+test('two tabs with one name are different receivers', async () => {
+  const browser = await browsers.chromium();
+  try {
+    const options = { reducedMotion: 'reduce' } as const;
+    const open = () => browser.newPage(options);
+    const [sender, first, second] = [await open(), await open(), await open()];
+    for (const tab of [sender, first, second]) await tab.goto(page.url);
+    for (const tab of [first, second]) {
+      await tab.getByText('Connected via').waitFor();
+      await tab.getByLabel('Name').fill('Twin');
+      await tab.getByLabel('Name').press('Enter');
+    }
+    const label = (await second.getByText(/^You are Twin #/).innerText()).slice('You are '.length, -1);
+    await sender.getByLabel('To', { exact: true }).selectOption({ label });
+    await sender.getByLabel('Message').fill('for the second');
+    await sender.getByLabel('Message').press('Enter');
+    await second.getByRole('log', { name: 'Chat' }).getByText('for the second').waitFor();
+    expect(await first.getByText('for the second').count()).toBe(0);
   } finally {
     await browser.close();
   }
