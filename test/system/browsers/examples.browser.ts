@@ -86,6 +86,16 @@ test('leaves join, chat, send requests and leave', async () => {
   expect(objections).toEqual([]);
 });
 
+test('the bundled page shortens a very long name', async () => {
+  const page = await open(server.lines[2] ?? '');
+  await sees(() => page.getByRole('status').innerText(), /^connected$/);
+  await page.getByLabel('My name').fill('x'.repeat(20_000));
+  await page.getByLabel('My name').press('Enter');
+  await sees(() => page.getByRole('table').innerText(), /^x{200}\talive/m);
+  expect(objections).toEqual([]);
+  await page.close();
+});
+
 test('clients count each other and share notes', async () => {
   const [url = ''] = server.lines;
   const pages = [await open(url), await open(url)] as const;
