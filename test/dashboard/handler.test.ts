@@ -132,6 +132,12 @@ test('checks again when a restarted server crashes again', async () => {
   expect((await poll()).findings.value).toMatchObject({ total: 1, outdated: false });
 });
 
+test('adds no note about a dead tab', async () => {
+  const { data, poll } = setUp(1);
+  data.members.push(member(1, { state: 'dead', via: member(0).id }));
+  expect((await poll()).findings.value).toMatchObject({ notes: { rows: [] }, outdated: false });
+});
+
 test('shortens a name without splitting an emoji', async () => {
   const { data, poll } = setUp(0);
   data.members.push(member(0, { metadata: { name: '😀'.repeat(50) } }));
