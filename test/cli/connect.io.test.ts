@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../src/cli/connect.js';
 import { createCluster } from '../../src/index.js';
+import { connectAdmin } from '../../src/modules/admin/admin.js';
 import { agentOf } from '../../src/modules/admin/agent.js';
 import { forgetMember } from '../../src/modules/admin/repairs.js';
 import { TokenGuard } from '../../src/modules/admin/token-guard.js';
@@ -107,6 +108,30 @@ test('listed addresses get no token while no join address responds', async () =>
   cutOff.isOn = false;
   await askAll();
   expect(tokens).toContain('Bearer secret');
+});
+
+test("a join name's former address gets no more tokens", async () => {
+  const listen = httpListener({ bind: '127.0.0.1:0' });
+  const member = await createCluster({ transport: httpTransport({ listen, bearerToken: 'secret' }) });
+  onTestFinished(() => member.close());
+  const transport = httpTransport({ advertise: 'http://127.0.0.1:1/', bearerToken: 'secret' });
+  const lookup = vi.spyOn(transport, 'lookup').mockResolvedValue([member.address]);
+  const admin = await connectAdmin({ transport, join: ['http://members.invalid/'], hasToken: true });
+  onTestFinished(() => admin.close());
+  await admin.members();
+
+  // As when a VPN drops: the name is gone, and the address leads to another network.
+  lookup.mockRejectedValue(new Error('no DNS'));
+  const run = vi.spyOn(agentOf(member), 'run').mockRejectedValue(new Error('a stranger'));
+  await expect(admin.members()).rejects.toThrow('no DNS');
+  run.mockClear();
+  await expect(admin.members()).rejects.toThrow('no DNS');
+  expect(run).not.toHaveBeenCalled();
+
+  run.mockRestore();
+  lookup.mockResolvedValue([member.address]);
+  expect(await admin.members()).toHaveLength(1);
+  expect(await admin.session.mayDial(member.address)).toBe(true);
 });
 
 test('a lookup that outlasts the join address proves nothing', async () => {

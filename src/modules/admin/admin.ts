@@ -94,14 +94,8 @@ export async function connectAdmin(options: AdminOptions): Promise<Operator> {
     if (clusterName && hello.clusterName && hello.clusterName !== clusterName) {
       throw new GossipError('ERR_REFUSED', `${at} is in the cluster "${hello.clusterName}", not "${clusterName}"`);
     }
-    // Each response counts, because the session keeps its entry through an outage.
-    const responded = (result?: unknown) => {
-      guard?.entered(at, caller.dialable(hello.address));
-      return result;
-    };
-    responded();
-    const { id, address } = hello;
-    return { id, address, route: (call, ms) => caller.call(at, id, call, ms).then(responded) };
+    guard?.entered(at, caller.dialable(hello.address));
+    return { id: hello.id, address: hello.address, route: (call, ms) => caller.call(at, hello.id, call, ms) };
   };
   const findEntries = async (): Promise<Map<string, Promise<Entry>>> => {
     const lookups = await Promise.allSettled(join.map(async (one) => (await transport.lookup?.(one)) ?? [one]));

@@ -42,6 +42,8 @@ export class AdminSession {
   /** The route that last worked for each member. */
   readonly #routes = new Map<string, Route>();
   #entry: Entry | undefined;
+  /** No entry was found last time. The former one is not tried again, because its address may now be a stranger's. */
+  #isLost = false;
   /** Live members that may relay when the entry cannot, or take its place. */
   #helpers: readonly MemberRef[] = [];
 
@@ -80,7 +82,7 @@ export class AdminSession {
   /** The member table of the entry. @param brief - leaves out leaves, tags and metadata. */
   async members(brief: boolean): Promise<MemberInfo[]> {
     const read = ({ route }: Entry) => readTable((args) => route({ op: 'members', args }, this.timeoutMs), brief);
-    let members = this.#entry && (await read(this.#entry).catch(() => undefined));
+    let members = this.#entry && !this.#isLost && (await read(this.#entry).catch(() => undefined));
     if (!members) {
       await this.#enter();
       this.#routes.clear();
@@ -189,8 +191,10 @@ export class AdminSession {
     try {
       const attempts = await this.findEntries();
       this.#entry = await first(attempts.values());
+      this.#isLost = false;
       return attempts;
     } catch (error) {
+      this.#isLost = true;
       this.onLost();
       const others = this.#helpers.map(async ({ id, address }): Promise<Entry> => {
         const route = this.direct({ id, address });
@@ -198,6 +202,7 @@ export class AdminSession {
         return { id, address, route };
       });
       this.#entry = await Promise.any(others).catch(() => Promise.reject(error));
+      this.#isLost = false;
       return new Map();
     }
   }
