@@ -5,8 +5,8 @@ import validRange from 'semver/ranges/valid.js';
 import { GossipError } from '../index.js';
 
 const WORD = /^(?!\d+,)[^\s<>=^~*|]+$/;
-/** `coerce` alone would also find a version in `build-77`, and take `1.2.3-_rc` for a release. */
-const VERSION = /^\d+(\.\d+){0,2}([-+][\dA-Za-z][\dA-Za-z.+-]*)?$/;
+/** Only these get their missing zeros. In a whole version, `coerce` would take `build-77` or `1.2.3-_rc` for a release. */
+const NUMBERS = /^\d+(\.\d+){0,2}/;
 
 /** Rewrites what people type and semver refuses: `≥1.2`, `V1.2` and `2027.01`. */
 function normalize(text: string): string {
@@ -37,7 +37,7 @@ export function versionRange(range: string): (version: string) => boolean {
   }
   return (version) => {
     if (version === range.trim()) return true;
-    const given = normalize(version);
-    return isRange && VERSION.test(given) && satisfies(coerce(given, { includePrerelease: true }) ?? '', text);
+    const given = normalize(version).replace(NUMBERS, (numbers) => coerce(numbers)?.version ?? '');
+    return isRange && satisfies(given, text);
   };
 }
