@@ -132,7 +132,7 @@ describe('suspicion', () => {
       },
     });
     const table = new SuspicionTable(Object.assign(context, { members }));
-    return Object.assign(context, { table });
+    return Object.assign(context, { members, table });
   }
 
   test('three confirmations cut the timeout to a sixth', () => {
@@ -146,6 +146,15 @@ describe('suspicion', () => {
       pass(2);
       expect(row(1).state).toBe('dead');
     }
+  });
+
+  test("tells helpers a suspicion in its accuser's name", () => {
+    const { members, pass, row, table } = suspicions(1, 2, 3);
+    table.tell([row(3)], row(1));
+    expect(pass(0)).toEqual([]);
+    members.mergeState(row(1), row(1).incarnation, 'suspect', idOf(2));
+    table.tell([row(3)], row(1));
+    expect(pass(0)).toMatchObject([{ to: ['m3'], packet: { news: [{ id: idOf(1), state: 'suspect', by: idOf(2) }] } }]);
   });
 
   test('restarts and pings when the suspect sends a packet', () => {
