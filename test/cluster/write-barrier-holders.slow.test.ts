@@ -215,6 +215,18 @@ test('a new leader without the backend resigns', async () => {
   expect(elections.map((one) => one.isLeader())).toEqual([0, 1, 2].map((one) => one === index));
 });
 
+test('resignations pass the leadership to every voter in turn', async () => {
+  const { elections } = await withElection(true);
+  const leaders = new Set<Election>();
+  for (const _ of voters) {
+    const leader = elections.find((one) => one.isLeader()) as Election;
+    leaders.add(leader);
+    await done(leader.resign());
+    await pass(2000);
+  }
+  expect(leaders.size).toBe(3);
+});
+
 test('a write rejects if it is saved after the lock is lost', async () => {
   const { locks, stores, apart } = await withLocks(true);
   await done(locks[0].acquire('x'));

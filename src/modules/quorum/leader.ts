@@ -449,7 +449,9 @@ export class Leader {
       return;
     }
     const { voters, next = voters } = this.#configuration;
-    const others = next.filter((id) => id !== replica.id);
+    // Voters take turns. Otherwise two that keep resigning would pass the leadership back and forth.
+    const after = next.indexOf(replica.id) + 1;
+    const others = [...next.slice(after), ...next.slice(0, after)].filter((id) => id !== replica.id);
     const responsive = others.filter((id) => this.receivedWithin(id, replica.options.leaseMs));
     const eligible = responsive.filter((id) => this.#of(id).eligible);
     // If all automatic voters leave, one of them must still lead to find their successors.
