@@ -142,7 +142,11 @@ test('a head of a sender that nobody knows causes one gap', 5, (seed) => {
   sim.run(6000);
   sim.suspend(0, 60_000);
   sim.run(30_000);
+  // Otherwise gossip about the sender may wait in the socket of member 0.
+  sim.cut(0, 1);
   const sender = replace(sim, 1);
+  sim.heal();
+  sim.cut(0, sender);
   sim.broadcast(sender, 'missed');
   const last = replace(sim, replace(sim, sender));
   sim.run(5000);
