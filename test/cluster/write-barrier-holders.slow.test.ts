@@ -215,6 +215,15 @@ test('a new leader without the backend resigns', async () => {
   expect(elections.map((one) => one.isLeader())).toEqual([0, 1, 2].map((one) => one === index));
 });
 
+test('the last voter leads if only it has the backend', async () => {
+  const { elections, leader, silence } = await withElection(true);
+  silence(0);
+  silence(1);
+  await done(leader.resign());
+  await pass(25_000);
+  expect(elections.map((one) => one.isLeader())).toEqual([false, false, true]);
+});
+
 test('resignations pass the leadership to every voter in turn', async () => {
   const { elections } = await withElection(true);
   const leaders = new Set<Election>();
