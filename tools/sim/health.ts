@@ -27,6 +27,8 @@ export class Health {
   #common = 0;
   #commonUntilMs = Number.NEGATIVE_INFINITY;
   #divided = false;
+  /** Until when a member reported itself as dead. Meanwhile it admits no leaf. */
+  readonly #selfDeadUntilMs = new Map<number, number>();
   #sideOf: (member: number) => unknown = (member) => member;
 
   constructor(
@@ -44,6 +46,7 @@ export class Health {
     const before = this.#conditions.get(member);
     const { troubles = 0, cutOff = false } = before ?? {};
     this.#up = undefined;
+    this.#selfDeadUntilMs.delete(member);
     this.#conditions.set(member, { up: true, upSinceMs: nowMs, wellSinceMs: nowMs, troubles, cutOff });
     if (this.#divided) this.connectionsChanged(true);
   }
@@ -53,6 +56,12 @@ export class Health {
     this.#of(member).up = false;
     this.#up = undefined;
     if (this.#divided) this.connectionsChanged(true);
+  }
+
+  /** A member's view of itself has changed. */
+  ownStateChanged(member: number, state: string, previous: string): void {
+    if (state === 'dead') this.#selfDeadUntilMs.set(member, Number.POSITIVE_INFINITY);
+    else if (previous === 'dead') this.#selfDeadUntilMs.set(member, this.now());
   }
 
   /** Marks members as faulty. @returns a function that ends the fault. */
@@ -139,7 +148,9 @@ export class Health {
     if (chokedUntilMs > this.now()) return Number.POSITIVE_INFINITY;
     const ownMs = Math.max(condition.wellSinceMs, this.#commonUntilMs, chokedUntilMs);
     const gateways = this.gatewaysOf(member);
-    return gateways ? Math.max(ownMs, Math.min(...gateways.map((gateway) => this.wellSinceMs(gateway)))) : ownMs;
+    const servesSinceMs = (gateway: number) =>
+      Math.max(this.wellSinceMs(gateway), this.#selfDeadUntilMs.get(gateway) ?? Number.NEGATIVE_INFINITY);
+    return gateways ? Math.max(ownMs, Math.min(...gateways.map(servesSinceMs))) : ownMs;
   }
 
   /** Whether a member has been healthy for at least `forMs`. */

@@ -86,7 +86,10 @@ export class World {
       preset: plan.preset,
       network: networkOptions(plan.network),
       record: false,
-      onEvent: (event) => this.options.onEvent?.(event),
+      onEvent: (event) => {
+        if (event.at === event.about) this.health.ownStateChanged(event.at, event.state, event.previous);
+        this.options.onEvent?.(event);
+      },
       onDelivery: (delivery) => this.options.onDelivery?.(delivery),
       onLoss: (loss) => this.options.onLoss?.(loss),
       ...(v1 && { v1: v1.wire }),

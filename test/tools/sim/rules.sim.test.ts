@@ -491,6 +491,7 @@ describe('plans that once broke a rule', () => {
     [754948018, 'a Go peer restarts right after a delivery'],
     [156453396, 'a proxy is the last fault to end'],
     [234934183, "a leaf's new table arrives late"],
+    [73989692, 'both gateways of a leaf report themselves as dead'],
   ])('soak %i: %s', (seed) => {
     expect(runPlan(randomPlan(seed)).violations).toEqual([]);
   });
