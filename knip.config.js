@@ -33,8 +33,9 @@ export default {
   ],
   // These have packages of their own.
   ignore: ['test/system/frameworks/projects/**'],
-  // Installed by the packages of tools/.
+  // The compiler is run by its path, and the others are installed by the packages of tools/.
   ignoreDependencies: [
+    '@typescript/native',
     '@rollup/plugin-node-resolve',
     '@types/react',
     '@types/react-dom',
@@ -50,16 +51,5 @@ export default {
     'workerd',
     'yjs',
   ],
-  ignoreBinaries: [
-    'apt-get',
-    'chrt',
-    'dpkg-deb',
-    'go',
-    'openssl',
-    'promtool',
-    'taskset',
-    'unshare',
-    'WebKitWebDriver',
-    'Xvfb',
-  ],
+  ignoreBinaries: ['apt-get', 'chrt', 'dpkg-deb', 'promtool', 'taskset', 'unshare', 'WebKitWebDriver'],
 };

@@ -84,7 +84,7 @@ export async function bundled(root, programs) {
     bundle: true,
     format: 'esm',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     packages: 'external',
     logLevel: 'warning',
   });

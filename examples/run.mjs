@@ -18,7 +18,7 @@ const { outputFiles } = await build({
   bundle: true,
   ...libraries,
   platform: 'node',
-  target: 'node20',
+  target: 'node26',
   format: 'esm',
   write: false,
   logLevel: 'error',

@@ -1,7 +1,5 @@
 /** The main entry for Node, Deno and Bun. It adds files for the `rememberPeers` option, and a check of host names. */
 
-import { AsyncResource } from 'node:async_hooks';
-import { provideAsyncResource } from './base/async-context.js';
 import type { WithPartialLogger } from './base/logger.js';
 import { checkPath } from './base/read-options.js';
 import type { Cluster } from './cluster/cluster.js';
@@ -10,8 +8,6 @@ import type { ClusterOptions } from './cluster/options.js';
 import { isIp } from './transport/address.js';
 
 export * from './public-api.js';
-
-provideAsyncResource(AsyncResource);
 
 /** Starts a member. `rememberPeers` names a file. */
 export async function createCluster(options: WithPartialLogger<ClusterOptions>): Promise<Cluster> {

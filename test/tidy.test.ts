@@ -457,8 +457,7 @@ describe('the protocol is pure', () => {
         .filter((declaration) => mutable(declaration, tree))
         .map((declaration) => `${path}: ${declaration.getText(tree).slice(0, 60)}`),
     );
-    // These two describe the platform, and are set once while the library loads.
-    expect(found.filter((one) => !/^src\/base\/async-context\.ts: (Scope|isolate):/.test(one))).toEqual([]);
+    expect(found).toEqual([]);
   });
 });
 

@@ -5,6 +5,9 @@ import { fileURLToPath } from 'node:url';
 
 export const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
+/** Not `tsc` from the PATH, where other tools put their older compilers. */
+export const TSC = [process.execPath, `${ROOT}node_modules/@typescript/native/bin/tsc`];
+
 /**
  * Runs a command. A failure sets the exit code of this process.
  * @param {string} name

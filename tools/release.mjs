@@ -6,7 +6,7 @@
 import { copyFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { check, checkHere, ROOT, skip, skipped } from './checks.mjs';
+import { check, checkHere, ROOT, skip, skipped, TSC } from './checks.mjs';
 import { entries } from './entries.mjs';
 import { missingLicenses } from './licenses.mjs';
 import { install as installTools } from './packages.mjs';
@@ -25,15 +25,15 @@ const IMPORT_ALL = ['--input-type=module', '-e', `${everyEntry} await import(one
 const REQUIRE_ALL = ['-e', `${everyEntry} require(one)`];
 
 /**
- * The first version that `engines` allows. Like Yarn PnP, it does not guess a file's module format.
+ * The first version that `engines` allows.
  * @param {string} cwd - a project with the package and the smoke test, which also runs the CLI.
  */
 async function checkOldestNode(cwd) {
-  if (process.platform !== 'linux' || process.arch !== 'x64') return skip('Node 20.0', 'it needs Linux on x64');
-  const node = join(await installTools('nodes'), 'node20/bin/node');
-  await check('Node 20.0: import every entry', [node, ...IMPORT_ALL], { cwd });
-  await check('Node 20.0: require every entry', [node, ...REQUIRE_ALL], { cwd });
-  await check('Node 20.0: CLI and smoke test', [node, 'smoke.mjs'], { cwd, timeoutMs: SMOKE_MS_MAX });
+  if (process.platform !== 'linux' || process.arch !== 'x64') return skip('Node 26.0', 'it needs Linux on x64');
+  const node = join(await installTools('nodes'), 'node26/bin/node');
+  await check('Node 26.0: import every entry', [node, ...IMPORT_ALL], { cwd });
+  await check('Node 26.0: require every entry', [node, ...REQUIRE_ALL], { cwd });
+  await check('Node 26.0: CLI and smoke test', [node, 'smoke.mjs'], { cwd, timeoutMs: SMOKE_MS_MAX });
 }
 
 async function checkInstalled() {
@@ -47,7 +47,8 @@ async function checkInstalled() {
       return;
     checkHere('licences of bundled libraries', () => missingLicenses(join(project, 'node_modules', name, 'dist')));
     const node = (label, ...args) => check(label, [process.execPath, ...args], { cwd: project });
-    await node('import every entry', ...IMPORT_ALL);
+    // Like Yarn PnP, Node then does not guess a file's module format.
+    await node('import every entry', '--no-experimental-detect-module', ...IMPORT_ALL);
     await node('require every entry', '--no-experimental-require-module', ...REQUIRE_ALL);
     await check('run the CLI', ['npx', '--no', '--', name, '--version'], { cwd: project });
     await copyFile(`${ROOT}tools/smoke.mjs`, join(project, 'smoke.mjs'));
@@ -59,7 +60,7 @@ async function checkInstalled() {
 }
 
 if (await check('npm pack', ['npm', 'pack', ...(isBuilt ? ['--ignore-scripts'] : [])])) {
-  if (!isBuilt) await check('tsc (types of the source)', ['tsc', '-p', 'tsconfig.build.json', '--noEmit']);
+  if (!isBuilt) await check('tsc (types of the source)', [...TSC, '-p', 'tsconfig.build.json', '--noEmit']);
   await check('publint (package)', ['publint', 'run', tarball, '--strict']);
   await check('attw (types as resolved)', ['attw', tarball, '--no-emoji']);
   await checkInstalled();

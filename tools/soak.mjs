@@ -28,8 +28,6 @@ const steps = [
   // `test:field` has built `dist/`.
   { env: {}, command: 'node tools/wine/main.mjs' },
   { env: { CI: 1, ROUNDS: 20 }, command: 'npx vitest run scale-down.versions' },
-  // `.ci/run` tests only the oldest and the newest Node.
-  { env: { CI: 1, VERSIONS: 'all' }, command: 'npm run test:contracts' },
   { env: {}, command: 'npm run sim -- --plans 300' },
 ];
 

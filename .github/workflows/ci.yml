@@ -5,10 +5,6 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
-    inputs:
-      versions:
-        description: With `all`, tests every Node version.
-        type: string
 
 permissions:
   contents: read
@@ -31,7 +27,7 @@ jobs:
           - lint release size docs bundles
     # The browser tests use Debian's packages, which Ubuntu does not have.
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --init --shm-size=2g
     steps:
       - uses: actions/checkout@v4
@@ -46,8 +42,6 @@ jobs:
       # The checkout belongs to another user than the container's.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/run ${{ matrix.jobs }}
-        env:
-          VERSIONS: ${{ inputs.versions }}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
@@ -69,7 +63,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       # This also builds dist/.
       - run: npm ci
       - run: node tools/smoke.mjs

@@ -3,7 +3,7 @@ name: Release
 # A version tag produces a checked tarball. A maintainer publishes it; see CONTRIBUTING.md.
 on:
   push:
-    tags: ['v[0-9]+.[0-9]+.[0-9]+']
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
 
 permissions:
   contents: read
@@ -11,15 +11,13 @@ permissions:
 jobs:
   ci:
     uses: ./.github/workflows/ci.yml
-    with:
-      versions: all
 
   pack:
     needs: ci
     runs-on: ubuntu-latest
     timeout-minutes: 30
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       options: --init
     defaults:
       run:

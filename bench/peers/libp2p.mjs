@@ -10,13 +10,6 @@ import { multiaddr } from '@multiformats/multiaddr';
 import { createLibp2p } from 'libp2p';
 import { BYTES, down, ports, serve, Tally, up } from '../contract.mjs';
 
-// They use it, Node has it from 22 on, and all that are compared are to run on the same Node.
-Promise.withResolvers ??= () => {
-  const parts = {};
-  parts.promise = new Promise((resolve, reject) => Object.assign(parts, { resolve, reject }));
-  return parts;
-};
-
 const TOPIC = 'bench';
 const [port, ...join] = ports;
 const tally = new Tally();

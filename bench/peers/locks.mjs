@@ -41,7 +41,7 @@ serve({
     const times = [];
     const loop = async (name) => {
       await (await acquire(name))();
-      for (const endMs = performance.now() + ms; performance.now() < endMs; ) {
+      for (const endMs = performance.now() + ms; performance.now() < endMs;) {
         const startMs = performance.now();
         const release = await acquire(name);
         times.push(performance.now() - startMs);

@@ -140,7 +140,7 @@ async function round(ask, atOnce, count) {
   const latencies = [];
   let left = count;
   const one = async () => {
-    for (let nowMs = performance.now(); left-- > 0; ) {
+    for (let nowMs = performance.now(); left-- > 0;) {
       const answer = await ask(QUESTION);
       if (answer.id !== QUESTION.id) throw new Error('another answer');
       const thenMs = performance.now();

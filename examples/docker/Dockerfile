@@ -1,4 +1,4 @@
-FROM node:22-slim
+FROM node:26-slim
 WORKDIR /app
 # Installs the tarball from `npm pack`, because isogossip is not on npm yet.
 # If your service has a package.json, use COPY package*.json ./ and RUN npm ci --omit=dev

@@ -65,7 +65,7 @@ export function makeFile(path: string, content: Uint8Array): void {
   const file = fs.openSync(path, 'wx', 0o600);
   try {
     copyOwner(dirname(path), file);
-    for (let at = 0; at < content.length; ) at += fs.writeSync(file, content, at, content.length - at);
+    for (let at = 0; at < content.length;) at += fs.writeSync(file, content, at, content.length - at);
   } finally {
     fs.closeSync(file);
   }

@@ -227,7 +227,7 @@ export class Relay implements Transport {
     const address = SCHEME + toHex(new Uint8Array(buffer, byteOffset + 1, HEAD_BYTES - 1));
     // A caller that gets no response tries again.
     const respond = (frame: Uint8Array) => void this.send(address, frame, {}).catch(() => {});
-    for (let at = HEAD_BYTES; at < length; ) {
+    for (let at = HEAD_BYTES; at < length;) {
       const bytes = at + LENGTH_BYTES <= length ? view.getUint32(at) : 0;
       at += LENGTH_BYTES + bytes;
       if (bytes === 0 || at > length) return void host.count('badFrames');

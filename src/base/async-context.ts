@@ -20,11 +20,11 @@ interface Platform {
 /** Calls `run` in the async context in which this library was loaded. */
 export type Isolate = <T, A = void>(run: (argument: A) => T, argument?: A) => T;
 
-function findResourceClass(provided?: ResourceClass): ResourceClass | undefined {
+function findResourceClass(): ResourceClass | undefined {
   const platform = globalThis as Platform;
   // Cloudflare Workers refuse a context outside of the request that created it.
   if (platform.navigator?.userAgent === 'Cloudflare-Workers') return undefined;
-  const AsyncResource = provided ?? platform.process?.getBuiltinModule?.('async_hooks')?.AsyncResource;
+  const AsyncResource = platform.process?.getBuiltinModule?.('async_hooks')?.AsyncResource;
   if (!AsyncResource) return undefined;
   return class extends AsyncResource {
     /** Otherwise `jest --detectOpenHandles` reports each one that has not been garbage collected. */
@@ -34,7 +34,7 @@ function findResourceClass(provided?: ResourceClass): ResourceClass | undefined 
   };
 }
 
-let Scope: ResourceClass | undefined = /* @__PURE__ */ findResourceClass();
+const Scope = /* @__PURE__ */ findResourceClass();
 
 function createIsolate(AsyncResource: ResourceClass | undefined): Isolate {
   if (!AsyncResource) return (run, argument) => run(argument as never);
@@ -44,14 +44,7 @@ function createIsolate(AsyncResource: ResourceClass | undefined): Isolate {
   return (run, argument) => root.runInAsyncScope(createChild).runInAsyncScope(run, undefined, argument);
 }
 
-export let isolate: Isolate = /* @__PURE__ */ createIsolate(Scope);
-
-/** For Node before 20.16 and 22.3, which lacks `process.getBuiltinModule`. Call it while the library loads. */
-export function provideAsyncResource(AsyncResource: ResourceClass): void {
-  if (Scope) return;
-  Scope = findResourceClass(AsyncResource);
-  isolate = createIsolate(Scope);
-}
+export const isolate: Isolate = /* @__PURE__ */ createIsolate(Scope);
 
 const errorContexts = /* @__PURE__ */ new WeakMap<object, Resource>();
 

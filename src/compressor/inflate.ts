@@ -52,7 +52,7 @@ export function inflate(input: Uint8Array, size: number): Uint8Array {
 
 /** Decodes one compressed block. @returns the position after its output. */
 function expand(bits: BitReader, [literals, distances]: [Code, Code], out: Uint8Array, start: number): number {
-  for (let at = start; ; ) {
+  for (let at = start; ;) {
     const symbol = bits.readSymbol(literals);
     if (symbol === END_OF_BLOCK) return at;
     if (symbol < END_OF_BLOCK) out[at++] = symbol;
@@ -79,7 +79,7 @@ function readCodes(bits: BitReader): [Code, Code] {
   const headerLengths = new Uint8Array(HEADER_ORDER.length);
   for (const symbol of HEADER_ORDER.slice(0, 4 + bits.read(4))) headerLengths[symbol] = bits.read(3);
   const header = createCode(headerLengths);
-  for (let at = 0; at < lengths.length; ) {
+  for (let at = 0; at < lengths.length;) {
     const symbol = bits.readSymbol(header);
     // Symbol 16 repeats the previous length, and 17 and 18 repeat 0.
     const count = symbol < 16 ? 1 : symbol < 18 ? 3 + bits.read(symbol - 14) : 11 + bits.read(7);

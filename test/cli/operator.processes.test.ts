@@ -67,7 +67,7 @@ test('members --watch prints the list again after a leave', async () => {
     const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
     expect((await lines.next()).value).toBe('[]');
     await visitor.leave();
-    expect(JSON.parse((await lines.next()).value)).toMatchObject([{ id: visitor.id, state: 'left' }]);
+    expect(JSON.parse((await lines.next()).value as string)).toMatchObject([{ id: visitor.id, state: 'left' }]);
   } finally {
     child.kill();
     await closed;

@@ -118,7 +118,7 @@ describe('JSON lines', () => {
     input.end(written);
     await ended;
     await front.stopped();
-    const lines = String(output.read()).trim().split('\n');
+    const lines = (await output.end().toArray()).join('').trim().split('\n');
     return lines.filter((line) => /"event":"(ok|error)"/.test(line));
   }
 

@@ -1,5 +1,5 @@
 /** The codecs under the contract, and what is particular to each format. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { assert, describe, expect, test } from 'vitest';
 import { GossipError } from '../../src/base/errors.js';
 import { normalizeValue } from '../../src/base/normalize.js';
@@ -54,9 +54,9 @@ for (const kind of [...codecKinds, inPages]) {
     ),
   }));
 
-  test(`${kind.name}: decode(encode(value)) is the value`, () => {
+  test(`${kind.name}: decode(encode(value)) is the value`, async () => {
     const codec = kind.create();
-    fc.assert(
+    await fc.assert(
       fc.property(values, (value) => {
         expect(codec.decode(codec.encode(value))).toEqual(value);
       }),
@@ -64,7 +64,7 @@ for (const kind of [...codecKinds, inPages]) {
     );
   });
 
-  test(`${kind.name}: arbitrary and mutated bytes are decoded or refused with ERR_CODEC, nothing else`, () => {
+  test(`${kind.name}: arbitrary and mutated bytes are decoded or refused with ERR_CODEC, nothing else`, async () => {
     const codec = kind.create();
     const decode = (bytes: Uint8Array) => {
       try {
@@ -73,9 +73,9 @@ for (const kind of [...codecKinds, inPages]) {
         if (!(error instanceof GossipError) || error.code !== 'ERR_CODEC') throw error;
       }
     };
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), decode), { numRuns: tries(5_000) });
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), decode), { numRuns: tries(5_000) });
     const mutated = fc.tuple(values, fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 }));
-    fc.assert(
+    await fc.assert(
       fc.property(mutated, ([value, changes]) => {
         const bytes = codec.encode(value);
         for (const [at, byte] of changes) bytes[at % bytes.length] = byte;
@@ -221,9 +221,9 @@ describe('json', () => {
     expect(code(() => codec.decode(new Uint8Array([0x22, 0xff, 0x22])))).toBe('ERR_CODEC');
   });
 
-  test('agrees with JSON.parse and JSON.stringify on plain values', () => {
-    fc.assert(
-      fc.property(fc.jsonValue({ noUnicodeString: false }), (value) => {
+  test('agrees with JSON.parse and JSON.stringify on plain values', async () => {
+    await fc.assert(
+      fc.property(fc.jsonValue({ stringUnit: 'binary' }), (value) => {
         const plain = JSON.parse(JSON.stringify(value).replaceAll('__proto__', 'proto'));
         const unsafe = JSON.stringify(plain).match(/\d{16}|e\+/) !== null;
         if (unsafe) return;

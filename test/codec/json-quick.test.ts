@@ -1,5 +1,5 @@
 /** The platform's `JSON` gets ordinary values, and only those that it treats as our own code does. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, test, vi } from 'vitest';
 import { Budget } from '../../src/codec/budget.js';
 import { json } from '../../src/codec/json.js';
@@ -22,7 +22,7 @@ const { text: texts } = fc.letrec<{ text: string }>((tie) => ({
   ),
 }));
 
-test('what the platform parses, our parser reads the same', () => {
+test('what the platform parses, our parser reads the same', async () => {
   let parsed = 0;
   const property = fc.property(texts, fc.nat(4), fc.nat(1500), (text, depthMax, expansionBytesMax) => {
     const bytes = new TextEncoder().encode(text);
@@ -31,11 +31,11 @@ test('what the platform parses, our parser reads the same', () => {
     parsed++;
     expect(value).toEqual(parseJson(text, depthMax, new Budget(bytes.length, expansionBytesMax)));
   });
-  fc.assert(property, { numRuns: tries(2000) });
+  await fc.assert(property, { numRuns: tries(2000) });
   expect(parsed).toBeGreaterThan(0);
 });
 
-test('a value is written the same beside a bigint', () => {
+test('a value is written the same beside a bigint', async () => {
   const codec = json({ depthMax: 4 });
   const written = (value: unknown) => {
     try {
@@ -49,7 +49,7 @@ test('a value is written the same beside a bigint', () => {
   const property = fc.property(fc.anything({ ...all, maxDepth: 4, maxKeys: 2 }), (value) => {
     expect(written([1, value])).toBe(written([1n, value]));
   });
-  fc.assert(property, { numRuns: tries(500) });
+  await fc.assert(property, { numRuns: tries(500) });
 });
 
 test.each([10, 5000])('%i records take one call of the platform each way', (length) => {

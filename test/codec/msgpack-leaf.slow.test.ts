@@ -1,6 +1,6 @@
 /** The leaf's MessagePack codec, and times, against the library. */
 import { decode, encode } from '@msgpack/msgpack';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { leafMsgpack } from '../../src/codec/msgpack-leaf.js';
@@ -34,7 +34,7 @@ test('writes and reads times as the library does', () => {
   }
 });
 
-test('accepts and rejects the same damaged input', () => {
+test('accepts and rejects the same damaged input', async () => {
   const outcome = (call: () => unknown) => {
     try {
       return { value: call() };
@@ -49,5 +49,5 @@ test('accepts and rejects the same damaged input', () => {
     for (const [at, byte] of some) bytes[at % bytes.length] = byte;
     expect(outcome(() => leaf.decode(bytes))).toEqual(outcome(() => full.decode(bytes)));
   };
-  fc.assert(fc.property(changes, check), { numRuns: tries(20_000) });
+  await fc.assert(fc.property(changes, check), { numRuns: tries(20_000) });
 });

@@ -1,6 +1,6 @@
 /** The fast path of the msgpack codec changes no byte and no value. A leaf's codec is the reference. */
 import { Encoder } from '@msgpack/msgpack';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { GossipError } from '../../src/base/errors.js';
 import { msgpack } from '../../src/codec/msgpack.js';
@@ -49,8 +49,8 @@ const { value: values } = fc.letrec((tie) => ({
   ),
 }));
 
-test('values give the same bytes or the same error', () => {
-  fc.assert(
+test('values give the same bytes or the same error', async () => {
+  await fc.assert(
     fc.property(values, (value) => {
       // After an unusual value, the fast path is skipped for a while.
       const fresh = createQuickEncode(64)(value);

@@ -1,5 +1,5 @@
 /** The edges of the fast paths of `msgpack()`. The general decoder and the small encoder are the references. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { createMsgpackDecode } from '../../src/codec/msgpack-decode.js';
@@ -85,7 +85,7 @@ describe('decoding', () => {
 
   test.each<CodecOptions>([{}, { depthMax: 3 }, { depthMax: 2 }, { depthMax: 0 }, { expansionBytesMax: 100 }])(
     'damaged input gets the general result with %j',
-    (options) => {
+    async (options) => {
       const [{ decode }, general] = [msgpack(options), createMsgpackDecode('msgpack', readLimits(options))];
       const whole = encodeSmall(sample);
       const check = (changes: [number, number][], length: number) => {
@@ -95,7 +95,7 @@ describe('decoding', () => {
       };
       for (let length = 0; length <= whole.length; length++) check([], length);
       const changes = fc.array(fc.tuple(fc.nat(whole.length - 1), fc.nat(255)), { minLength: 1, maxLength: 2 });
-      fc.assert(fc.property(changes, fc.constant(whole.length), check), { numRuns: tries(300) });
+      await fc.assert(fc.property(changes, fc.constant(whole.length), check), { numRuns: tries(300) });
     },
   );
 

@@ -1,5 +1,5 @@
 /** The client's MessagePack codec against the one that servers use. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { SMALL_MSGPACK as small } from '../../src/codec/msgpack-small.js';
@@ -14,7 +14,7 @@ function expectSame(value: unknown): void {
   expect(small.decode(small.encode(value))).toEqual(expected);
 }
 
-test('both codecs agree on random values', () => {
+test('both codecs agree on random values', async () => {
   const leaves = [
     fc.double(),
     fc.maxSafeInteger(),
@@ -25,7 +25,7 @@ test('both codecs agree on random values', () => {
     fc.constantFrom(null, undefined, true, false),
   ];
   const key = fc.string().filter((text) => text !== '__proto__');
-  fc.assert(fc.property(fc.anything({ values: leaves, key, maxDepth: 3 }), expectSame), { numRuns: tries(2000) });
+  await fc.assert(fc.property(fc.anything({ values: leaves, key, maxDepth: 3 }), expectSame), { numRuns: tries(2000) });
 });
 
 test('both codecs agree at every change of format', () => {

@@ -1,5 +1,5 @@
 /** The sender only scans a large value. It must reject the same values as a full decode, with the same error. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { budgetFor } from '../../src/codec/budget.js';
 import { msgpack } from '../../src/codec/msgpack.js';
@@ -68,7 +68,7 @@ const { container } = fc.letrec<{ item: unknown; container: unknown }>((tie) => 
   ),
 }));
 
-test('a scan and a decode agree at every limit', () => {
+test('a scan and a decode agree at every limit', async () => {
   const verdicts = new Set<string | undefined>();
   const check = (value: unknown, depthMax: number) => {
     const budgets = edge(1, 2 ** 20, (expansionBytesMax) => encodeAndDecode(value, { depthMax, expansionBytesMax }));
@@ -79,7 +79,7 @@ test('a scan and a decode agree at every limit', () => {
       );
     }
   };
-  fc.assert(fc.property(container, fc.constantFrom(1, 2, 3, 4, 64), check), { numRuns: tries(1000, 300) });
+  await fc.assert(fc.property(container, fc.constantFrom(1, 2, 3, 4, 64), check), { numRuns: tries(1000, 300) });
   expect(verdicts).toEqual(new Set(['sent', 'small objects', 'nesting', 'range of Date', '__proto__']));
 });
 

@@ -1,5 +1,5 @@
 /** Runs the compressor contract, and tests malformed blocks. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { assert, describe, expect, test } from 'vitest';
 import { GossipError } from '../../src/base/errors.js';
 import type { Compressor } from '../../src/compressor/compressor.js';
@@ -24,16 +24,16 @@ const onZlib = compressorKinds
 for (const kind of [...compressorKinds, ...onZlib]) {
   compressorContract({ test, assert }, kind);
 
-  test(`${kind.name}: fuzzed blocks decompress or throw ERR_COMPRESSED`, () => {
+  test(`${kind.name}: fuzzed blocks decompress or throw ERR_COMPRESSED`, async () => {
     const compressor = kind.create();
     const decompress = (block: Uint8Array) => {
       const result = outcome(compressor, block);
       expect(result === 'ERR_COMPRESSED' || result instanceof Uint8Array).toBe(true);
     };
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), decompress), { numRuns: tries(3_000) });
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 100 }), decompress), { numRuns: tries(3_000) });
     const pieces = fc.array(fc.uint8Array({ maxLength: 40 }), { maxLength: 6 });
     const changes = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(pieces, changes, (parts, mutations) => {
         const bytes = Uint8Array.from([...parts, ...parts, ...parts].flatMap((part) => [...part]));
         const block = compressor.compress(bytes);

@@ -1,6 +1,6 @@
 /** The deflate decoder, against fflate's and zlib's encoders and zlib's decoder. */
 import { constants, deflateRawSync, inflateRawSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { deflateSync } from 'fflate';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { deflate } from '../../src/compressor/deflate.js';
@@ -11,7 +11,7 @@ import { tries } from '../support/effort.js';
 /** Skewed bytes, which get long codes, and copies at all distances. */
 function sample(size: number, symbols: number, copyShare: number): Uint8Array {
   const bytes = new Uint8Array(size);
-  for (let at = 0; at < size; ) {
+  for (let at = 0; at < size;) {
     const distance = Math.ceil(Math.min(at, 32_768) * Math.random() ** 3);
     const end = Math.random() < copyShare ? at + 300 * Math.random() ** 3 : 0;
     for (; at < end; at++) bytes[at] = bytes[at - distance] as number;
@@ -25,17 +25,17 @@ const samples = (sizeMax: number) =>
     .tuple(fc.oneof(fc.nat(300), fc.nat(sizeMax)), fc.constantFrom(0, 1, 5, 30, 9999), fc.constantFrom(0, 0.02, 0.9))
     .map((shape) => sample(...shape));
 
-test('decodes what fflate and zlib encode', () => {
+test('decodes what fflate and zlib encode', async () => {
   const settings = [{}, { level: 0 }, { strategy: constants.Z_FIXED }, { strategy: constants.Z_HUFFMAN_ONLY }];
   const property = fc.property(samples(100_000), (bytes) =>
     [deflateSync(bytes), ...settings.map((one) => deflateRawSync(bytes, one))].every(
       (block) => Buffer.compare(inflate(block, bytes.length), bytes) === 0,
     ),
   );
-  fc.assert(property, { numRuns: tries(60) });
+  await fc.assert(property, { numRuns: tries(60) });
 });
 
-test('agrees with zlib on damaged input that it accepts', () => {
+test('agrees with zlib on damaged input that it accepts', async () => {
   const property = fc.property(samples(2000), fc.nat(), fc.nat(7), (bytes, at, bit) => {
     const block = deflateSync(bytes).map((byte, index, all) => (index === at % all.length ? byte ^ (1 << bit) : byte));
     let expected: Uint8Array | undefined;
@@ -49,10 +49,10 @@ test('agrees with zlib on damaged input that it accepts', () => {
       return !expected && (error as { code?: string }).code === 'ERR_COMPRESSED';
     }
   });
-  fc.assert(property, { numRuns: tries(1500) });
+  await fc.assert(property, { numRuns: tries(1500) });
 });
 
-test('the compressor of Node.js reads and refuses the same', () => {
+test('the compressor of Node.js reads and refuses the same', async () => {
   const [portable, native] = [deflate(), nodeDeflate()];
   const outcome = ({ decompress }: typeof native, block: Uint8Array) => {
     try {
@@ -67,7 +67,7 @@ test('the compressor of Node.js reads and refuses the same', () => {
     const damaged = block.map((byte, index) => (index === at % block.length ? byte ^ (1 << bit) : byte));
     return outcome(native, damaged) === outcome(portable, damaged);
   });
-  fc.assert(property, { numRuns: tries(300) });
+  await fc.assert(property, { numRuns: tries(300) });
 });
 
 test('zlib stops expanding at the declared size', () => {

@@ -1,6 +1,6 @@
 /** Compression between browsers and gateways, for clients and leaves alike. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { CLIENT_REVISION } from '../../src/base/features.js';
 import { clientStreams } from '../../src/client/index.js';
@@ -347,7 +347,7 @@ test('fuzzed envelopes end at most their own connection', async () => {
     own.close();
     await w.h.clock.advance(1);
   };
-  await fc.assert(fc.asyncProperty(changes, fc.option(fc.nat(valid.length), { freq: 2 }), sendChanged), {
+  await fc.assert(fc.property(changes, fc.option(fc.nat(valid.length), { freq: 2 }), sendChanged), {
     numRuns: tries(2000),
   });
   const stats = w.server.cluster.stats();

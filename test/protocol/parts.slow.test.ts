@@ -1,5 +1,5 @@
 /** The small parts of the core, each tested against a simple model. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Hlc } from '../../src/base/hlc.js';
 import { DEFAULT_LIMITS } from '../../src/base/limits.js';
@@ -11,8 +11,8 @@ import { tries } from '../support/effort.js';
 import { EPOCH_MS, hlcAt, idOf, oneCore } from '../support/one-core.js';
 
 describe('timers', () => {
-  test('run in time order, and ties in scheduling order', () => {
-    fc.assert(
+  test('run in time order, and ties in scheduling order', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 0, max: 20 }), { maxLength: 200, size: 'max' }), (times) => {
         const timers = new Timers();
         const ran: number[] = [];
@@ -27,8 +27,8 @@ describe('timers', () => {
     );
   });
 
-  test('never run early, whatever is scheduled in between', () => {
-    fc.assert(
+  test('never run early, whatever is scheduled in between', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(50), fc.nat(10)), { maxLength: 200, size: 'max' }), (steps) => {
         const timers = new Timers();
         const waiting: number[] = [];
@@ -91,12 +91,12 @@ test('deferred tasks run with the next probe, without a wakeup', () => {
 });
 
 describe('hybrid logical clock', () => {
-  test('never goes back or falls behind an observed time', () => {
+  test('never goes back or falls behind an observed time', async () => {
     const step = fc.oneof(
       fc.record({ nowMs: fc.double({ min: -1e6, max: 1e9, noNaN: true }) }),
       fc.record({ told: fc.bigInt({ min: 0n, max: hlcAt(2e9) }) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 100, size: 'max' }), (steps) => {
         const clock = new Hlc(EPOCH_MS);
         let last = 0n;
@@ -132,12 +132,12 @@ describe('history', () => {
     passMs: fc.nat(300),
   });
 
-  test('accepts each message at most once, with any limits', () => {
+  test('accepts each message at most once, with any limits', async () => {
     const bounds = fc.record({
       historyMax: fc.integer({ min: 1, max: 50 }),
       clockDriftMaxMs: fc.integer({ min: 1, max: 1500 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(bounds, fc.array(step, { maxLength: 300, size: 'max' }), ({ historyMax, clockDriftMaxMs }, steps) => {
         const core = oneCore({
           limits: { ...DEFAULT_LIMITS, historyMax, historyAgeMs: 1000 },
@@ -225,8 +225,8 @@ describe('randomness', () => {
     expect(new Random(12345 + 2 ** 40).uint32()).not.toBe(SFC32_12345[0]);
   });
 
-  test('values stay in range, and shuffles keep every item', () => {
-    fc.assert(
+  test('values stay in range, and shuffles keep every item', async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.integer({ min: 1, max: 1000 }), (seed, n) => {
         const random = new Random(seed);
         expect(random.below(n)).toBeLessThan(n);
@@ -238,8 +238,8 @@ describe('randomness', () => {
     );
   });
 
-  test('samples distinct matching items, up to the requested count', () => {
-    fc.assert(
+  test('samples distinct matching items, up to the requested count', async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.nat(200), fc.nat(20), fc.integer({ min: 1, max: 5 }), (seed, size, count, every) => {
         const items = Array.from({ length: size }, (_, i) => i);
         const sample = new Random(seed).sample(items, count, (i) => i % every === 0);
@@ -267,8 +267,8 @@ describe('randomness', () => {
 const SFC32_12345 = [2250317445, 2366275451, 723243607, 3324841635, 3855780785, 1060919281];
 
 describe('member ids', () => {
-  test('bytes and text are the same id', () => {
-    fc.assert(
+  test('bytes and text are the same id', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ minLength: 16, maxLength: 16 }), (bytes) => {
         const id = memberIdFromBytes(bytes);
         expect(isMemberId(id)).toBe(true);

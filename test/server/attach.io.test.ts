@@ -172,7 +172,6 @@ test('a router does not hide an ignored login check', async () => {
 
 test('an ignored shouldUpgradeCallback causes one warning', async () => {
   const { server, warnings } = await start();
-  // Node.js 20 has no such callback, so the test calls it.
   const shouldUpgradeCallback = ({ headers }: { url: string; headers: object }) => 'cookie' in headers;
   const http = Object.assign(createServer(), { shouldUpgradeCallback });
   server.attach(http);

@@ -1,5 +1,5 @@
 /** Which messages a subscriber takes for repeats. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Senders } from '../../src/subscriptions/senders.js';
 
@@ -16,9 +16,9 @@ test('distinguishes duplicates from several skipped ranges', () => {
   expect(verdicts([1, 3, 5, 1, 2, 3, 4, 5]).slice(3)).toEqual(['repeated', 'late', 'repeated', 'late', 'repeated']);
 });
 
-test('never takes an undelivered message for a repeat', () => {
+test('never takes an undelivered message for a repeat', async () => {
   const steps = fc.array(fc.integer({ min: 1, max: 3 }), { minLength: 1, maxLength: 40, size: 'max' });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (sizes) => {
       let last = 0;
       const delivered = sizes.map((size) => (last += size));

@@ -3,7 +3,7 @@
  * follow the seed of the run. The last two restart for each test, from its name, so a test draws the same numbers alone
  * as among others. Child processes are not affected.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach } from 'vitest';
 import { Random } from '../../src/protocol/random.js';
 import { RUN_SEED, seedOf } from './effort.js';

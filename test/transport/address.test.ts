@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { assert, test } from 'vitest';
 import { GossipError } from '../../src/base/errors.js';
 import {
@@ -103,13 +103,13 @@ test('an invalid address is rejected with the input quoted', () => {
   }
 });
 
-test('any text round-trips or fails with ERR_ADDRESS', () => {
+test('any text round-trips or fails with ERR_ADDRESS', async () => {
   const piece = fc.constantFrom(...'[]:./%+#@-_0a8', 'srv+', 'http://', 'wss://', '::1', '127.0.0.1', 'h.test', ':80');
   const text = fc.oneof(
     fc.string(),
     fc.array(piece, { maxLength: 8 }).map((pieces) => pieces.join('')),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(text, (input) => {
       let address: Address;
       try {

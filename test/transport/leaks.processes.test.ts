@@ -29,7 +29,7 @@ function held(): Held {
 /** The resources held once they have been stable for 20 turns of the event loop. */
 async function settled(): Promise<Held> {
   let last = held();
-  for (let same = 0; same < 20; ) {
+  for (let same = 0; same < 20;) {
     await new Promise((resolve) => setImmediate(resolve));
     const now = held();
     same = JSON.stringify([...now]) === JSON.stringify([...last]) ? same + 1 : 0;

@@ -3,7 +3,6 @@
  * distribution. Prints a matrix; once every runtime has run the same code, docs/reference/runtimes-matrix.md gets it.
  *
  * Arguments: `npm` or `apt`, or names of runtimes (default: all); `--outputFile.json=FILE` for a summary as vitest's reporter writes it.
- * With `VERSIONS=ends`, as in CI, the default has only the oldest and the newest Node.
  */
 import { readFile, writeFile } from 'node:fs/promises';
 import { installBrowsers } from './apt.mjs';
@@ -15,11 +14,7 @@ import { runtimes } from './runtimes.mjs';
 const REPORT_OPTION = '--outputFile.json=';
 const options = process.argv.slice(2).filter((one) => one.startsWith('--'));
 const names = process.argv.slice(2).filter((one) => !one.startsWith('--'));
-const nodes = runtimes.filter(({ name }) => name.startsWith('node'));
-const omitted = process.env.VERSIONS === 'ends' ? nodes.slice(1, -1) : [];
-const wanted = runtimes.filter((one) =>
-  names.length === 0 ? !omitted.includes(one) : names.includes(one.name) || names.includes(one.from),
-);
+const wanted = runtimes.filter((one) => names.length === 0 || names.includes(one.name) || names.includes(one.from));
 if (wanted.length === 0) throw new Error(`name npm, apt, or any of ${runtimes.map(({ name }) => name).join(', ')}`);
 
 if (wanted.some(({ from }) => from === 'apt')) installBrowsers();

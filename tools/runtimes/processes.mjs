@@ -44,6 +44,3 @@ export const deno = installedRuntime('bun-deno', '.bin/deno', [
   '--no-lock',
   '--node-modules-dir=manual',
 ]);
-
-/** Other versions of Node. */
-export const otherNode = (name) => installedRuntime('nodes', `${name}/bin/node`);

@@ -35,7 +35,6 @@ async function runOne({ name, title, run }, bundles) {
   const stage = await startNodeStage();
   try {
     const report = await run(bundles, { name, deadlineMs: DEADLINE_MS, gateways: stage.gateways });
-    // Node 20 is whatever Node runs this.
     if (!report.runtime.startsWith(title)) throw new Error(`this is ${report.runtime}, not ${title}`);
     if (report.results.length === 0) throw new Error('it ran nothing');
     await writeFile(reportPath(name), JSON.stringify({ ...report, code: bundles.code }, null, 2));

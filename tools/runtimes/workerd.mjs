@@ -3,20 +3,22 @@ import { readFile } from 'node:fs/promises';
 import { requireFrom } from '../packages.mjs';
 
 /** The latest date that the pinned workerd allows, so that its current behavior is tested. */
-const COMPATIBILITY_DATE = '2026-04-26';
+const COMPATIBILITY_DATE = '2026-12-25';
 
 export async function workerd(bundles, { deadlineMs, gateways }) {
   const require = await requireFrom('workerd');
-  const { Miniflare } = require('miniflare');
-  const worker = new Miniflare({
-    modules: [{ type: 'ESModule', path: 'worker.mjs', contents: await readFile(bundles.web, 'utf8') }],
-    durableObjects: { CONTRACTS: 'Contracts' },
-    compatibilityDate: COMPATIBILITY_DATE,
-    // Nothing is fetched from anywhere.
-    cf: false,
-    host: '127.0.0.1',
-    port: 0,
-  });
+  const { convertV4MiniflareOptions, Miniflare } = require('miniflare');
+  const worker = new Miniflare(
+    convertV4MiniflareOptions({
+      modules: [{ type: 'ESModule', path: 'worker.mjs', contents: await readFile(bundles.web, 'utf8') }],
+      durableObjects: { CONTRACTS: 'Contracts' },
+      compatibilityDate: COMPATIBILITY_DATE,
+      // Nothing is fetched from anywhere.
+      cf: false,
+      host: '127.0.0.1',
+      port: 0,
+    }),
+  );
   try {
     const url = new URL('/run', await worker.ready);
     url.searchParams.set('runtime', `workerd ${require('workerd/package.json').version}`);

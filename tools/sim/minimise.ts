@@ -20,7 +20,7 @@ export function minimise(plan: Plan, breaks: Breaks, mayGoOn: () => boolean): Pl
     best = smaller;
     return true;
   };
-  for (let before: Plan | undefined; before !== best && mayGoOn(); ) {
+  for (let before: Plan | undefined; before !== best && mayGoOn();) {
     before = best;
     if (best.leaves > 0) attempt(fitted({ ...best, leaves: 0, gateways: 0 }));
     if (best.v1 > 0) attempt(fitted({ ...best, v1: 0 }));
@@ -40,7 +40,7 @@ function fewerSteps(plan: Plan, attempt: (plan: Plan) => boolean): void {
     size >= 1 && steps.length > 0;
     size = size > 1 ? Math.ceil(size / 2) : 0
   ) {
-    for (let from = 0; from < steps.length; ) {
+    for (let from = 0; from < steps.length;) {
       const rest = [...steps.slice(0, from), ...steps.slice(from + size)];
       if (attempt({ ...plan, steps: rest })) steps = rest;
       else from += size;
@@ -50,7 +50,7 @@ function fewerSteps(plan: Plan, attempt: (plan: Plan) => boolean): void {
 
 function fewerMembers(plan: Plan, attempt: (plan: Plan) => boolean): void {
   let now = plan;
-  for (let by = Math.floor(plan.members / 2); by >= 1; ) {
+  for (let by = Math.floor(plan.members / 2); by >= 1;) {
     const members = now.members - by;
     const smaller = fitted({ ...now, members, gateways: Math.min(now.gateways, members) }, now);
     if (members >= 2 && attempt(smaller)) now = smaller;

@@ -16,7 +16,7 @@ await build({
   bundle: true,
   format: 'esm',
   platform: 'node',
-  target: 'node20',
+  target: 'node26',
   packages: 'external',
   sourcemap: 'inline',
   logLevel: 'warning',

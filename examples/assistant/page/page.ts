@@ -75,7 +75,7 @@ element('form').addEventListener('submit', async (event) => {
     if (input.value === question.prompt) input.value = '';
   } catch (error) {
     showProblem(error as Error);
-    ask.disabled = ask.hidden;
+    ask.disabled = Boolean(ask.hidden);
   }
 });
 

@@ -24,7 +24,7 @@ export function addGatewayRequests(shell: Shell, core: LeafCore): void {
   shell.requestGateway = async (request, signal) => {
     const { logins } = shell;
     const untilMs = clock.now() + request.timeoutMs;
-    for (let { timeoutMs } = request; ; ) {
+    for (let { timeoutMs } = request; ;) {
       const before = admissions;
       const { doubtfulMoves } = core;
       try {

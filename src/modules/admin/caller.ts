@@ -44,7 +44,7 @@ export class Caller {
     const address = this.dialable(addresses);
     let { challenge, cipher: index } = this.#peers.get(address) ?? { challenge: undefined, cipher: 0 };
     let untried = this.ciphers.length - 1;
-    for (let challenges = 0; challenges < 3; ) {
+    for (let challenges = 0; challenges < 3;) {
       const id = randomId();
       const cipher = this.ciphers[index];
       const body: RequestBody = { ...call, to, challenge };

@@ -46,7 +46,7 @@ export class LeaderWatch {
   /** Asks one voter at a time, until the signal aborts. A voter that knows the leader is asked again. */
   async run(signal: AbortSignal): Promise<void> {
     const { owner, leaseMs } = this;
-    for (let at = 0; !signal.aborted; ) {
+    for (let at = 0; !signal.aborted;) {
       const { voters, cluster } = owner;
       const follows = owner.voter?.leadershipAt(owner.clock.now()) !== undefined;
       const name = voters[at % voters.length];

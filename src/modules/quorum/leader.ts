@@ -449,7 +449,7 @@ export class Leader {
       return;
     }
     const { voters, next = voters } = this.#configuration;
-    // Voters take turns. Otherwise two that keep resigning would pass the leadership back and forth.
+    // The search starts after this voter, so that two that keep resigning do not always choose each other.
     const after = next.indexOf(replica.id) + 1;
     const others = [...next.slice(after), ...next.slice(0, after)].filter((id) => id !== replica.id);
     const responsive = others.filter((id) => this.receivedWithin(id, replica.options.leaseMs));

@@ -386,7 +386,7 @@ export class DurableLog {
   async #readToEnd(): Promise<void> {
     const { clock } = this.host;
     try {
-      for (let hasMore = true; hasMore; ) {
+      for (let hasMore = true; hasMore;) {
         const startMs = clock.now();
         const page = await this.logs.readLog(this.replica.options.name, this.#reader.state.position);
         this.#closed.signal.throwIfAborted();

@@ -38,7 +38,7 @@ export function unpack(message: Part): readonly Part[] {
   if (messageType !== BUNDLE) return [message];
   const parts: Part[] = [];
   const word = (at: number) => (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const from = at + PART_BYTES;
     const type = word(at);
     at = from + word(at + 2);

@@ -143,7 +143,7 @@ function exchange(options: RequestOptions, init: RequestInit, mayRepeat: boolean
 }
 
 function watch(socket: Socket): void {
-  // Node.js 20 has no listener when a write fails after an early response, such as a proxy's 413.
+  // Node.js may have no listener when a write fails after an early response, such as a proxy's 413.
   socket.off('error', ignore).on('error', ignore);
   // The agent would hand out a connection that the server has ended, until our side has ended too.
   socket.off('end', destroy).on('end', destroy);

@@ -87,7 +87,7 @@ export function packFrames(frames: readonly Uint8Array[]): Uint8Array<ArrayBuffe
 export function unpackFrames(body: Uint8Array): Uint8Array[] | undefined {
   const view = new DataView(body.buffer, body.byteOffset, body.length);
   const frames: Uint8Array[] = [];
-  for (let at = 0; at < body.length; ) {
+  for (let at = 0; at < body.length;) {
     if (frames.length >= BATCH_FRAMES_MAX || at + LENGTH_BYTES > body.length) return undefined;
     const start = at + LENGTH_BYTES;
     at = start + view.getUint32(at, true);

@@ -4,8 +4,6 @@
  * and Hono rejects a WebSocket only if its own listener is the only one.
  */
 import type { IncomingMessage, Server } from 'node:http';
-import type { Socket } from 'node:net';
-import process from 'node:process';
 import type { UpgradeListener } from '../http/server.node.js';
 
 /**
@@ -23,11 +21,8 @@ export interface UpgradeRules {
 
 interface Hooked extends Server {
   [HOOKED]?: true;
-  /** Since Node.js 22.21 and 24.9, and in Bun and Deno. */
   shouldUpgradeCallback?: (request: IncomingMessage) => boolean;
 }
-
-type ParsedSocket = Socket & { parser?: { onIncoming?: (request: IncomingMessage, keepAlive: boolean) => number } };
 
 const HOOKED = Symbol.for('isogossip.upgradeHooks');
 
@@ -48,31 +43,17 @@ export function hookUpgrades(server: Hooked, rules: UpgradeRules): void {
   };
 
   const { shouldUpgradeCallback } = server;
-  if (shouldUpgradeCallback) {
-    server.shouldUpgradeCallback = (request) => {
-      parsed = request;
-      const shouldUpgrade = () => shouldUpgradeCallback.call(server, request);
-      const owner = rules.ownerOf(request);
-      owner?.checkCallback?.(shouldUpgrade);
-      return owner !== undefined || shouldUpgrade();
-    };
-  } else if (process.versions.bun || process.versions.deno) {
-    // Their older versions do not show a request before they decide, so our listeners must stay visible.
-    return;
-  } else {
-    // Older versions of Node.js show the request only to the connection's parser.
-    const watch = ({ parser }: ParsedSocket): void => {
-      const onIncoming = parser?.onIncoming;
-      if (!parser || !onIncoming) return;
-      parser.onIncoming = (request, keepAlive) => {
-        parsed = request;
-        return onIncoming.call(parser, request, keepAlive);
-      };
-    };
-    server.on('connection', watch).on('secureConnection', watch);
-  }
+  // Older versions of Bun and Deno do not show a request before they decide, so our listeners must stay visible.
+  if (!shouldUpgradeCallback) return;
+  server.shouldUpgradeCallback = (request) => {
+    parsed = request;
+    const shouldUpgrade = () => shouldUpgradeCallback.call(server, request);
+    const owner = rules.ownerOf(request);
+    owner?.checkCallback?.(shouldUpgrade);
+    return owner !== undefined || shouldUpgrade();
+  };
 
   const listenerCount = server.listenerCount.bind(server);
-  server.listenerCount = (event, listener) =>
+  server.listenerCount = (event: string, listener?: () => void) =>
     listenerCount(event, listener) - (event === 'upgrade' && !listener ? rules.hidden(parsed) : 0);
 }

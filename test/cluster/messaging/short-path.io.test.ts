@@ -117,7 +117,7 @@ test('no later request overtakes one with a signal', async () => {
     await sleep(5);
     const first = a.request(b.id, next, null, { signal });
     // The second request is then no part of a burst.
-    for (const endMs = performance.now() + 2; performance.now() < endMs; );
+    for (const endMs = performance.now() + 2; performance.now() < endMs;);
     expect(await Promise.all([first, a.request(b.id, next, null)])).toEqual([n, n + 1]);
   }
 });

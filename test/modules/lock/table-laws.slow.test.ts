@@ -1,5 +1,5 @@
 /** Compares the lock table with a simple model, under reordered, repeated, late and malformed commands. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { GossipError } from '../../../src/index.js';
 import type { Command, Operation } from '../../../src/modules/lock/commands.js';
@@ -17,9 +17,7 @@ type Step =
   | { type: 'other'; value: unknown };
 
 type OperationStep =
-  | { type: 'acquire' | 'try'; name: number; late: number }
-  | { type: 'release'; claim: number }
-  | { type: 'close' };
+  { type: 'acquire' | 'try'; name: number; late: number } | { type: 'release'; claim: number } | { type: 'close' };
 
 const late = fc.nat({ max: 5 }).map((n) => Math.max(0, n - 3));
 const operation: fc.Arbitrary<OperationStep> = fc.oneof(
@@ -193,8 +191,8 @@ function play(script: readonly Step[], check: (table: LockTable, plain: PlainTab
   return commands;
 }
 
-test('has the same holders and sessions as the model', () => {
-  fc.assert(
+test('has the same holders and sessions as the model', async () => {
+  await fc.assert(
     fc.property(steps, (script) => {
       play(script, (table, plain) => {
         for (const name of NAMES) {
@@ -211,8 +209,8 @@ test('has the same holders and sessions as the model', () => {
   );
 });
 
-test('tokens and sessions are numbered by one counter that only grows', () => {
-  fc.assert(
+test('tokens and sessions are numbered by one counter that only grows', async () => {
+  await fc.assert(
     fc.property(steps, (script) => {
       let last = 0;
       const tokens = new Map<string, number>();
@@ -233,8 +231,8 @@ test('tokens and sessions are numbered by one counter that only grows', () => {
   );
 });
 
-test('a restored table behaves like the original', () => {
-  fc.assert(
+test('a restored table behaves like the original', async () => {
+  await fc.assert(
     fc.property(steps, fc.nat({ max: 60 }), (script, at) => {
       const commands = play(script, () => {});
       const table = new LockTable();
@@ -254,8 +252,8 @@ test('a restored table behaves like the original', () => {
   );
 });
 
-test('commands are idempotent and responses are immutable', () => {
-  fc.assert(
+test('commands are idempotent and responses are immutable', async () => {
+  await fc.assert(
     fc.property(steps, (script) => {
       const table = new LockTable();
       const answers: [unknown, string][] = [];
@@ -274,7 +272,7 @@ test('commands are idempotent and responses are immutable', () => {
   );
 });
 
-test('rejects an invalid snapshot and changes nothing', () => {
+test('rejects an invalid snapshot and changes nothing', async () => {
   const table = new LockTable();
   const claim = fc.record({ session: fc.nat({ max: 3 }), claim: fc.nat({ max: 3 }) });
   const nearly = fc.record({
@@ -284,7 +282,7 @@ test('rejects an invalid snapshot and changes nothing', () => {
       minLength: 1,
     }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.anything(), nearly), (value) => {
       let code: unknown;
       try {

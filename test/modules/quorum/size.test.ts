@@ -1,5 +1,5 @@
 /** A leader accepts only commands that every codec decodes unchanged and that stay within the estimated size. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { json } from '../../../src/codec/json.js';
 import { msgpack } from '../../../src/codec/msgpack.js';
@@ -27,7 +27,7 @@ test('no codec exceeds the estimated size', () => {
   expect(bytesAtMost('x'.repeat(32_000))).toBeLessThan(32 * 1024);
 });
 
-test.each([msgpack(), json()])('an accepted command is decoded unchanged by $name', (codec) => {
+test.each([msgpack(), json()])('an accepted command is decoded unchanged by $name', async (codec) => {
   const text = fc.oneof(fc.string(), fc.constantFrom(`${'a'.repeat(300)}\ud800`, '\u{1f600}', '__proto__'));
   const values = [
     text,
@@ -38,7 +38,7 @@ test.each([msgpack(), json()])('an accepted command is decoded unchanged by $nam
     ...(codec.name === 'json' ? [] : [fc.uint8Array(), fc.date()]),
   ];
   let taken = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.anything({ values, key: text, maxDepth: 3 }), (given) => {
       const read = readCommand(given);
       if ('refused' in read) return;

@@ -1,5 +1,5 @@
 /** The expiry heap returns the right entries on time, without scanning the others. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type Entry, makeEntry } from '../../../src/modules/store/entry.js';
 import { Expiring } from '../../../src/modules/store/expiring.js';
@@ -10,13 +10,13 @@ const cellOf = (key: number, expiresAtMs: number): Entry =>
     1,
   );
 
-test('behaves like a plain list under all operations', () => {
+test('behaves like a plain list under all operations', async () => {
   const step = fc.record({
     what: fc.constantFrom('add', 'add', 'add', 'delete', 'take'),
     key: fc.nat(30),
     ms: fc.nat(50),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 100, size: 'max' }), (steps) => {
       const expiring = new Expiring();
       const plain = new Map<string, Entry>();

@@ -2,7 +2,7 @@
  * Property tests of store entries: merging converges regardless of order, grouping and duplicates, deltas are
  * equivalent to whole states, and a removal affects only what it has seen.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { utf8Bytes } from '../../../src/base/normalize.js';
 import { json } from '../../../src/codec/json.js';
@@ -105,9 +105,9 @@ function history(all: readonly { at: number; write: Write; to: readonly number[]
 const runs = { numRuns: 200 };
 
 describe('merging', () => {
-  test('is commutative, associative and idempotent', () => {
-    fc.assert(
-      fc.property(steps, fc.infiniteStream(fc.nat()), (all, numbers) => {
+  test('is commutative, associative and idempotent', async () => {
+    await fc.assert(
+      fc.property(steps, fc.iterator(fc.nat()), (all, numbers) => {
         const cells = history(all).told.flat();
         const inOrder = { table: new Table(DEFAULT_STORE_LIMITS) };
         for (const cell of cells) inOrder.table.merge(cell);
@@ -131,8 +131,8 @@ describe('merging', () => {
     );
   });
 
-  test('deltas are equivalent to whole states', () => {
-    fc.assert(
+  test('deltas are equivalent to whole states', async () => {
+    await fc.assert(
       fc.property(steps, (all) => {
         const { replicas, told, nowMs } = history(all);
         const byDeltas = replica('d'.repeat(16));
@@ -145,7 +145,7 @@ describe('merging', () => {
     );
   });
 
-  test('versions are totally ordered, and tombstones win ties', () => {
+  test('versions are totally ordered, and tombstones win ties', async () => {
     const cell = fc
       .record({ time: fc.integer({ min: 1, max: 3 }), writer: fc.constantFrom(...WRITERS), removed: fc.boolean() })
       .map((one) =>
@@ -154,7 +154,7 @@ describe('merging', () => {
           1,
         ),
       );
-    fc.assert(
+    await fc.assert(
       fc.property(cell, cell, cell, (a, b, c) => {
         expect(Math.sign(compareEntries(a, b))).toBe(-Math.sign(compareEntries(b, a)) || 0);
         if (compareEntries(a, b) >= 0 && compareEntries(b, c) >= 0)
@@ -166,8 +166,8 @@ describe('merging', () => {
 });
 
 describe('against a model', () => {
-  test('a removal wins only over what it has seen', () => {
-    fc.assert(
+  test('a removal wins only over what it has seen', async () => {
+    await fc.assert(
       fc.property(fc.oneof(steps, crowded), (all) => {
         /** Of each put of an element or field its number, and which of them each replica has seen removed. */
         const replicas = WRITERS.map(replica);
@@ -240,12 +240,12 @@ describe('against a model', () => {
     expect(one.table.visible('map', 'k', 'x', START_MS)).toBe(undefined);
   });
 
-  test('a counter is the sum of all that was added', () => {
+  test('a counter is the sum of all that was added', async () => {
     const adding = fc.array(
       fc.record({ at: fc.nat(2), by: fc.integer({ min: -5, max: 5 }), to: fc.subarray([0, 1, 2]) }),
       { maxLength: 20 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(adding, (all) => {
         const { told, nowMs } = history(
           all.map(({ at, by, to }) => ({ at, write: { type: 'increment', key: 'c', by }, to, afterMs: 0 })),
@@ -258,8 +258,8 @@ describe('against a model', () => {
     );
   });
 
-  test('a register holds the latest write of any writer', () => {
-    fc.assert(
+  test('a register holds the latest write of any writer', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.record({ at: fc.nat(2), value }), { minLength: 1, maxLength: 20 }), (all) => {
         const put = (one: (typeof all)[0]): Write => ({
           type: 'put',
@@ -280,8 +280,8 @@ describe('against a model', () => {
 });
 
 describe('messages', () => {
-  test('entries survive encoding and decoding', () => {
-    fc.assert(
+  test('entries survive encoding and decoding', async () => {
+    await fc.assert(
       fc.property(steps, (all) => {
         const cells = history(all).told.flat();
         expect(readEntries(encodeEntries('s', cells), DEFAULT_STORE_LIMITS, () => {})).toEqual(cells);
@@ -290,13 +290,13 @@ describe('messages', () => {
     );
   });
 
-  test('skips only the malformed entries', () => {
+  test('skips only the malformed entries', async () => {
     const bad = fc.oneof(
       fc.anything(),
       fc.tuple(fc.nat(4), fc.string(), fc.string(), fc.constant(9), fc.nat(), fc.nat(3), fc.nat(), fc.anything()),
       fc.constantFrom([3, 'c', '', 0, 1, 0, 0, Number.NaN], [0, 'k', '', 0, 1, 0, 0, new Date(Number.NaN)]),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(steps, fc.array(fc.tuple(fc.nat(), bad), { maxLength: 5 }), (all, more) => {
         const cells = history(all).told.flat();
         const message = encodeEntries('s', cells);
@@ -310,7 +310,7 @@ describe('messages', () => {
     );
   });
 
-  test('refuses or counts any other input', () => {
+  test('refuses or counts any other input', async () => {
     const any = fc.anything({ withBigInt: true, withDate: true, withTypedArray: true });
     const hostile = fc.oneof(
       any,
@@ -336,7 +336,7 @@ describe('messages', () => {
       }),
     );
     const put: Write = { type: 'put', kind: 'map', key: 'after all', field: 'x', value: 1, ttlMs: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(hostile, fc.constantFrom('compare' as const, 'pull' as const, 'put' as const), (message, what) => {
         const one = replica('d'.repeat(16));
         one.handle({ type: 'members', alive: ['m'], all: ['m'] }, START_MS, START_MS);
@@ -359,7 +359,7 @@ describe('messages', () => {
 });
 
 describe('values', () => {
-  test('are copied unchanged and never underestimated', () => {
+  test('are copied unchanged and never underestimated', async () => {
     const plain = fc.anything({
       withBigInt: false,
       maxDepth: 4,
@@ -374,7 +374,7 @@ describe('values', () => {
         fc.uint8Array(),
       ],
     });
-    fc.assert(
+    await fc.assert(
       fc.property(plain, (one) => {
         const { value: kept, bytes } = keep(one, 1_000_000);
         expect(kept).toEqual(one);
@@ -384,7 +384,7 @@ describe('values', () => {
     );
   });
 
-  test.each([msgpack(), json()])('accepted values survive $name, and others are refused', (codec) => {
+  test.each([msgpack(), json()])('accepted values survive $name, and others are refused', async (codec) => {
     const date = fc.oneof(fc.date(), fc.constant(new Date(Number.NaN)));
     const text = fc.oneof(fc.string(), fc.constantFrom(`\ud800${'a'.repeat(300)}`, 'a\udc00', '\u{1f600}'));
     const values = [
@@ -396,7 +396,7 @@ describe('values', () => {
       fc.constantFrom(undefined, new Array(3), new Map(), new Uint16Array(2)),
     ];
     const any = fc.anything({ values, key: text, maxDepth: 2 });
-    fc.assert(
+    await fc.assert(
       fc.property(any, (one) => {
         let kept: ReturnType<typeof keep>;
         try {
@@ -417,9 +417,9 @@ describe('values', () => {
     );
   });
 
-  test('a text is measured as UTF-8', () => {
+  test('a text is measured as UTF-8', async () => {
     const codePoint = fc.oneof(fc.nat(0x7f), fc.nat(0xd7ff), fc.integer({ min: 0xe000, max: 0x10ffff }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(codePoint), (points) => {
         const text = String.fromCodePoint(...points);
         expect(utf8Bytes(text)).toBe(new TextEncoder().encode(text).length);

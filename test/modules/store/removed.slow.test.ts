@@ -86,7 +86,7 @@ class Group {
   }
 
   run(ms: number, stepMs = 1000): void {
-    for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) {
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) {
       this.nowMs += stepMs;
       for (const place of this.all.keys()) this.handle(place, { type: 'tick' });
     }

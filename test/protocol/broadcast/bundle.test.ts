@@ -1,5 +1,5 @@
 /** Packing and unpacking bundles of broadcasts, and rejecting malformed ones. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
 import { msgpack } from '../../../src/codec/msgpack.js';
@@ -35,8 +35,8 @@ const part = fc.record({
   payload: fc.uint8Array({ maxLength: 300 }),
 });
 
-test('unpacks in order, and leaves a single message unbundled', () => {
-  fc.assert(
+test('unpacks in order, and leaves a single message unbundled', async () => {
+  await fc.assert(
     fc.property(fc.array(part, { minLength: 1, maxLength: 20 }), (parts) => {
       const packed = pack(parts);
       expect(packed.messageType === BUNDLE).toBe(parts.length > 1);

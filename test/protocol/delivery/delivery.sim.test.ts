@@ -1,5 +1,5 @@
 /** The stream state machine between two members, on links of several kinds. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Random } from '../../../src/protocol/random.js';
 import type { Batch, Segment } from '../../../src/wire/packet.js';
@@ -322,7 +322,7 @@ describe('under random faults', () => {
     ),
   ];
 
-  function check(actions: typeof mild, verify: (sent: Sent, sender: End) => void): void {
+  async function check(actions: typeof mild, verify: (sent: Sent, sender: End) => void): Promise<void> {
     const plan = fc.array(fc.oneof(...actions), { minLength: 5, maxLength: 14 });
     const property = fc.property(plan, (steps) => {
       const pair = new StreamPair();
@@ -341,17 +341,17 @@ describe('under random faults', () => {
         expect(sender.streams.size).toBe(0);
       }
     });
-    fc.assert(property, { numRuns: tries(3000) });
+    await fc.assert(property, { numRuns: tries(3000) });
   }
 
-  test('delivers everything once and in order through short faults', () => {
-    check(mild, ({ deliveredMs, isReported }) => {
+  test('delivers everything once and in order through short faults', async () => {
+    await check(mild, ({ deliveredMs, isReported }) => {
       if (deliveredMs.length !== 1 || isReported) throw new Error('a message was lost or reported');
     });
   });
 
-  test('delivers or reports each message through restarts and outages', () => {
-    check([...mild, ...harsh], ({ deliveredMs, isReported, life, outcome }, sender) => {
+  test('delivers or reports each message through restarts and outages', async () => {
+    await check([...mild, ...harsh], ({ deliveredMs, isReported, life, outcome }, sender) => {
       if (outcome === 'rejected' && deliveredMs.length > 0) throw new Error('a rejected message arrived');
       const isKnown = outcome === 'rejected' || deliveredMs.length === 1 || isReported;
       if (!isKnown && life === sender.life) throw new Error('a message was lost in silence');

@@ -60,7 +60,7 @@ test('a busy member on a slow link survives a transfer', 3, (seed) => {
   const random = new Random(seed);
   sim.network.throttle(1, 16_000);
   for (const n of upTo(25)) sim.send(0, 1, numbered(n, 30_000));
-  for (const endMs = sim.nowMs + 90_000; sim.nowMs < endMs; ) {
+  for (const endMs = sim.nowMs + 90_000; sim.nowMs < endMs;) {
     const taskMs = 1 + random.below(450);
     sim.suspend(1, taskMs);
     sim.run(taskMs + 1);

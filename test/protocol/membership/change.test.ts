@@ -2,7 +2,7 @@
  * Metadata deltas. Despite loss and reordering, a receiver always holds a complete version that once existed, and pulls the newest one if it cannot
  * apply a delta.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Metadata } from '../../../src/base/metadata.js';
 import type { Core } from '../../../src/protocol/member.js';
@@ -32,8 +32,8 @@ function hear(core: Core, change: MetadataChange): boolean {
 const key = fc.constantFrom('a', 'b', 'c', 'd');
 const edits = fc.array(fc.dictionary(key, fc.option(fc.nat(9)), { minKeys: 1 }), { minLength: 1, maxLength: 6 });
 
-test('readers hold a real version and pull missing ones', () => {
-  fc.assert(
+test('readers hold a real version and pull missing ones', async () => {
+  await fc.assert(
     fc.property(edits, fc.array(fc.nat(5), { maxLength: 12 }), fc.nat(3), (all, order, joined) => {
       const first: Metadata = { a: 1, b: 2, c: 3 };
       const versions = [{ version: hlcAt(-9), metadata: first }];
@@ -43,7 +43,7 @@ test('readers hold a real version and pull missing ones', () => {
         const now = { version: hlcAt(-8) + BigInt(n), metadata: Object.fromEntries(entries) };
         versions.push(now);
         const set = Object.fromEntries(Object.entries(edit).filter(([, value]) => value !== null));
-        const deleted = Object.keys(edit).filter((name) => edit[name] === null);
+        const deleted = Object.entries(edit).flatMap(([name, value]) => (value === null ? name : []));
         return { kind: 'change', id: WRITER, from: last.version, version: now.version, set, deleted };
       });
       const core = reader(first);

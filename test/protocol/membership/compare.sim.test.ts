@@ -1,6 +1,6 @@
 /** Anti-entropy: any two tables converge in a few exchanges of bounded packets, and records that both sides have are not sent. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
 import { msgpack } from '../../../src/codec/msgpack.js';
@@ -71,8 +71,8 @@ const known = fc
   )
   .map((rows) => rows.map(({ n, incarnation, version }) => record(n, incarnation, version)));
 
-test('any two tables converge after a comparison', () => {
-  fc.assert(
+test('any two tables converge after a comparison', async () => {
+  await fc.assert(
     fc.property(known, known, (ours, theirs) => {
       const cores = pair(ours, theirs);
       run(cores, 900);

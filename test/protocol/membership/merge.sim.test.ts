@@ -1,6 +1,6 @@
 /** The merge laws: members end with the same table, regardless of the order, duplication and grouping of updates. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
 import { msgpack } from '../../../src/codec/msgpack.js';
@@ -23,8 +23,8 @@ const opinion = fc.record({ incarnation: fc.bigInt({ min: 0n, max: 5n }), state:
 type Opinion = { incarnation: bigint; state: MemberState };
 const merge = (a: Opinion, b: Opinion) => (outranks(b.incarnation, b.state, a.incarnation, a.state) ? b : a);
 
-test('(incarnation, state) merges commutatively, associatively and idempotently', () => {
-  fc.assert(
+test('(incarnation, state) merges commutatively, associatively and idempotently', async () => {
+  await fc.assert(
     fc.property(opinion, opinion, opinion, (a, b, c) => {
       expect(merge(a, b)).toEqual(merge(b, a));
       expect(merge(merge(a, b), c)).toEqual(merge(a, merge(b, c)));
@@ -102,9 +102,9 @@ function table(core: Core): unknown {
   });
 }
 
-test('reordered, repeated and split packets give the same table', () => {
-  fc.assert(
-    fc.property(fc.array(news, { maxLength: 20, size: 'max' }), fc.infiniteStream(fc.nat()), (pieces, order) => {
+test('reordered, repeated and split packets give the same table', async () => {
+  await fc.assert(
+    fc.property(fc.array(news, { maxLength: 20, size: 'max' }), fc.iterator(fc.nat()), (pieces, order) => {
       const core = hear(pieces);
       const shuffled = [...pieces, ...pieces.slice(0, 5)]
         .map((piece) => ({ piece, at: order.next().value as number }))
@@ -122,8 +122,8 @@ test('reordered, repeated and split packets give the same table', () => {
   );
 });
 
-test('the table is the maximum of all updates', () => {
-  fc.assert(
+test('the table is the maximum of all updates', async () => {
+  await fc.assert(
     fc.property(fc.array(news, { maxLength: 20, size: 'max' }), (pieces) => {
       const core = hear(pieces);
       for (const member of MEMBERS) {
@@ -151,8 +151,8 @@ test('the table is the maximum of all updates', () => {
   );
 });
 
-test('two cores converge after exchanging their tables', () => {
-  fc.assert(
+test('two cores converge after exchanging their tables', async () => {
+  await fc.assert(
     fc.property(fc.array(news, { maxLength: 10 }), fc.array(news, { maxLength: 10 }), (ours, theirs) => {
       const [a, b] = [hear(ours), hear(theirs)];
       const tell = (from: Core, to: Core) => {
@@ -169,8 +169,8 @@ test('two cores converge after exchanging their tables', () => {
   );
 });
 
-test('a member outranks every claim about itself', () => {
-  fc.assert(
+test('a member outranks every claim about itself', async () => {
+  await fc.assert(
     fc.property(fc.nat(1000), fc.constantFrom(...STATES), (incarnation, state) => {
       const core = oneCore();
       core.members.merge(record(1, 0, 0, 'alive', true), idOf(1));

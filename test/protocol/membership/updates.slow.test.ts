@@ -1,5 +1,5 @@
 /** The gossip queue groups updates by transmit count. It must pick the same ones as a full sort for each packet would. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Core } from '../../../src/protocol/member.js';
 import type { MemberUpdate } from '../../../src/wire/packet.js';
@@ -21,12 +21,12 @@ function coreWith(members: number): Core {
 
 const key = (news: MemberUpdate) => (news.kind === 'record' ? `r${news.record.id}` : `s${news.id}`);
 
-test('picks least sent, then newest, up to the limit', () => {
+test('picks least sent, then newest, up to the limit', async () => {
   const step = fc.oneof(
     { weight: 3, arbitrary: fc.record({ add: fc.constantFrom('r', 's'), n: fc.integer({ min: 1, max: MEMBERS }) }) },
     { weight: 1, arbitrary: fc.constant('take' as const) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (steps) => {
       const core = coreWith(MEMBERS);
       // 4 × ⌈log10(62)⌉, as `docs/internals/protocol/membership.md` says.

@@ -92,7 +92,7 @@ export async function startVictim(options: VictimOptions = {}): Promise<Victim> 
   const stat = (name: string) => cluster.stats()[name] ?? 0;
   const until = async (holds: () => boolean, what: string, progress = () => 0) => {
     let deadline = performance.now() + DEADLINE_MS;
-    for (let last = progress(); !holds(); ) {
+    for (let last = progress(); !holds();) {
       if (progress() !== last) deadline = performance.now() + DEADLINE_MS;
       last = progress();
       assert(performance.now() < deadline, `${what}: not in time; ${JSON.stringify(cluster.stats())}`);
@@ -197,7 +197,7 @@ export async function stream(to: number): Promise<Stream> {
   const reader = new FrameReader(DEFAULT_LIMITS.frameBytesMax);
   const frames: Uint8Array[] = [];
   socket.on('error', () => {});
-  socket.on('data', (chunk) => {
+  socket.on('data', (chunk: Buffer) => {
     reader.push(chunk);
     for (let frame = reader.next(); frame; frame = reader.next()) frames.push(frame);
   });
@@ -307,7 +307,7 @@ export async function startGoPeer(
   const server = createServer((socket) => {
     const reader = new FrameReader(DEFAULT_LIMITS.frameBytesMax);
     socket.on('error', () => {});
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       reader.push(chunk);
       for (let frame = reader.next(); frame; frame = reader.next()) {
         const message = answer(victim.wire.decode(frame, false) as Packet, address);

@@ -30,7 +30,7 @@ export async function member(options: Partial<SocketTransportOptions> = {}, limi
 export async function client(port: number) {
   const socket = connect({ host: '127.0.0.1', port });
   const chunks: Buffer[] = [];
-  socket.on('data', (chunk) => chunks.push(chunk));
+  socket.on('data', (chunk: Buffer) => chunks.push(chunk));
   socket.on('error', () => {});
   const closed = new Promise<void>((resolve) => socket.once('close', () => resolve()));
   cleanups.push(() => socket.destroy());

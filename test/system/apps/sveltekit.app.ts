@@ -1,17 +1,14 @@
 /** `examples/sveltekit` in Chromium: its development server through edits, and its production build through a crash. */
 import { existsSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
+import { join } from 'node:path';
 import type { Browser, Page } from 'playwright';
 import { afterAll, afterEach, beforeAll, expect, onTestFailed, onTestFinished, test } from 'vitest';
-import { install } from '../../../tools/packages.mjs';
 import { blocksOf, textOf } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
 import { browsers } from '../browsers/site.js';
 import { type App, installApp, SOON } from './app.js';
 
 const BOARD = 'src/lib/server/board.ts';
-/** SvelteKit needs a newer Node than this package. */
-const node = { PATH: join(await install('nodes'), 'node22/bin') + delimiter + process.env.PATH };
 let app: App;
 let browser: Browser | undefined;
 
@@ -26,7 +23,7 @@ afterEach(async () => {
 afterAll(() => app?.remove());
 
 async function start(script: string, origin: string, env: NodeJS.ProcessEnv, ...args: string[]) {
-  const server = app.start(script, { ...node, ...env }, ...args);
+  const server = app.start(script, env, ...args);
   onTestFailed(() => console.log(server.printed()));
   await expect.poll(async () => (await fetch(`${origin}/gossip/ready`)).status, SOON).toBe(200);
   return server;
@@ -71,7 +68,7 @@ test("the manual's code is that of the example", () => {
 });
 
 test('the application passes its strict type check', async () => {
-  expect(await app.run('check', node)).toMatch(/ 0 errors/i);
+  expect(await app.run('check')).toMatch(/ 0 errors/i);
 });
 
 test('the development server survives five edits on each side', async () => {
@@ -121,7 +118,7 @@ test('the production build keeps its notes through a crash', async () => {
   const origin = `http://127.0.0.1:${port}`;
   const env = { ISOGOSSIP_BACKEND: 'file:.production', PORT: `${port}`, ORIGIN: origin };
   const hasRun = () => existsSync(join(app.folder, '.production'));
-  await app.run('build', { ...node, ...env });
+  await app.run('build', env);
   expect(hasRun()).toBe(false);
   const first = await start('start', origin, env);
   expect(hasRun()).toBe(true);

@@ -28,7 +28,7 @@ export function testLogs(server: () => Running, oddNames: readonly string[]): vo
     };
     const seen: LogItem[] = [];
     const read = async () => {
-      for (let isLast = false; !isLast; ) {
+      for (let isLast = false; !isLast;) {
         isLast = writing === 0;
         seen.push(...(await reader.readLog('log', seen.at(-1))).items);
         for (const last of seen.slice(-1)) await reader.trimLog('log', last);

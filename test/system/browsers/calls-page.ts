@@ -80,7 +80,7 @@ const show = () => {
     lists: [changes > 0 && members !== before, members === leaf.members()],
     ends,
   };
-  (document.getElementById('state') as HTMLElement).innerText = JSON.stringify(told);
+  (document.getElementById('state') as HTMLElement).textContent = JSON.stringify(told);
 };
 leaf.on('change', show);
 show();

@@ -13,5 +13,5 @@ else {
     const worker = new Worker('/page.js', { type: 'module' });
     results.push(await new Promise((resolve) => worker.addEventListener('message', ({ data }) => resolve(data))));
   }
-  (document.getElementById('state') as HTMLElement).innerText = JSON.stringify(results);
+  (document.getElementById('state') as HTMLElement).textContent = JSON.stringify(results);
 }

@@ -10,4 +10,4 @@ const leaf = await createCluster({
 });
 takesPart(leaf);
 await leaf.join();
-(document.getElementById('state') as HTMLElement).innerText = [leaf.id, lockStart.type, lockAdd.type].join(' ');
+(document.getElementById('state') as HTMLElement).textContent = [leaf.id, lockStart.type, lockAdd.type].join(' ');

@@ -25,4 +25,4 @@ if (way) {
     else location.assign('/next');
   });
 }
-(document.getElementById('state') as HTMLElement).innerText = way ? 'ready' : 'arrived';
+(document.getElementById('state') as HTMLElement).textContent = way ? 'ready' : 'arrived';

@@ -70,7 +70,7 @@ function say(): void {
 function show(): void {
   shown.open = count - settled;
   if (shown.open === 0) shown.unheard = [...heard.keys()].filter((number) => heard[number] === 0);
-  (document.getElementById('state') as HTMLElement).innerText = JSON.stringify(shown);
+  (document.getElementById('state') as HTMLElement).textContent = JSON.stringify(shown);
 }
 setInterval(show, 250);
 

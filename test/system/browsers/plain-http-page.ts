@@ -14,7 +14,7 @@ const loads = Number(store.get('loads') ?? 0) + 1;
 await store.set('loads', loads);
 await store.flush();
 const state = document.getElementById('state') as HTMLElement;
-state.innerText = `load ${loads}, secure: ${isSecureContext}`;
+state.textContent = `load ${loads}, secure: ${isSecureContext}`;
 leaf.on('resumed', () => {
-  state.innerText = 'resumed';
+  state.textContent = 'resumed';
 });

@@ -11,5 +11,5 @@ document.getElementById('reload')?.addEventListener('click', () => location.relo
 setInterval(async () => {
   const kept = await peerDatabase('test').load();
   const where = leaf.status === 'connected' ? leaf.address.split('#')[0] : 'nowhere';
-  (document.getElementById('state') as HTMLElement).innerText = `at ${where}, keeps ${kept.join(' ')}`;
+  (document.getElementById('state') as HTMLElement).textContent = `at ${where}, keeps ${kept.join(' ')}`;
 }, 100);

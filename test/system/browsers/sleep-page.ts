@@ -20,6 +20,6 @@ const send = (text: string) =>
 document.querySelector('button')?.addEventListener('click', async () => {
   const before = send('before');
   sleptMs += Number(query.get('sleepMs'));
-  state.innerText = (await Promise.all([before, send('after')])).join(', ');
+  state.textContent = (await Promise.all([before, send('after')])).join(', ');
 });
-state.innerText = 'ready';
+state.textContent = 'ready';

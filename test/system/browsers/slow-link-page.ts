@@ -13,6 +13,6 @@ const leaf = await createCluster({ transport });
 const sizes: number[] = [];
 leaf.on(file, ({ data }) => {
   sizes.push(data.length);
-  (document.getElementById('state') as HTMLElement).innerText = sizes.join();
+  (document.getElementById('state') as HTMLElement).textContent = sizes.join();
 });
 await Promise.all([Number(query.get('bytes')), 5].map((size) => leaf.broadcast(file, new Uint8Array(size))));

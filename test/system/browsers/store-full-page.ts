@@ -29,7 +29,7 @@ const text = (length: number) => Array.from(noise(length), (byte) => String.from
 
 /** Fills the site's quota with another database. */
 async function fill() {
-  for (let bytes = 1_048_576; bytes >= 4096; ) {
+  for (let bytes = 1_048_576; bytes >= 4096;) {
     // Reopen each time: in Firefox, a connection rejects all writes after a quota error.
     const opening = indexedDB.open('ballast');
     opening.onupgradeneeded = () => opening.result.createObjectStore('all', { autoIncrement: true });
@@ -59,4 +59,4 @@ Object.assign(globalThis, {
     },
   },
 });
-(document.getElementById('state') as HTMLElement).innerText = 'ready';
+(document.getElementById('state') as HTMLElement).textContent = 'ready';

@@ -6,7 +6,7 @@ import { indexedDbStorage } from '../../../src/modules/store/indexed-db.js';
 import type { StoredCell, StoredChange } from '../../../src/modules/store/persistence.js';
 
 const show = (text: string) => {
-  (document.getElementById('state') as HTMLElement).innerText = text;
+  (document.getElementById('state') as HTMLElement).textContent = text;
 };
 addEventListener('error', ({ message }) => show(message));
 addEventListener('unhandledrejection', ({ reason }) => show(String(reason)));

@@ -8,7 +8,7 @@ import { stateOf, writeAs } from '../runtime/store-behaviour.js';
 const query = new URLSearchParams(location.search);
 const who = query.get('who') ?? '';
 const show = (id: string, text: string) => {
-  (document.getElementById(id) as HTMLElement).innerText = text;
+  (document.getElementById(id) as HTMLElement).textContent = text;
 };
 const press = (id: string, run: () => unknown) => document.getElementById(id)?.addEventListener('click', run);
 

@@ -25,4 +25,4 @@ await new Promise((resolve) => {
 await storage.save(changeOf(2));
 await storage.close();
 const [kept] = await indexedDbStorage({ name: 'puts', persist: false }).open(() => changeOf(0));
-(document.getElementById('state') as HTMLElement).innerText = `${counts} ${kept?.floor}`;
+(document.getElementById('state') as HTMLElement).textContent = `${counts} ${kept?.floor}`;

@@ -23,4 +23,4 @@ const [before, after] = [change, saved].map((one) => show(one?.put.get('r\0k')))
 
 await peerDatabase('values').save(['wss://a/']);
 const peers = await peerDatabase('values').load();
-(document.getElementById('state') as HTMLElement).innerText = `${after === before ? 'unchanged' : after} ${peers}`;
+(document.getElementById('state') as HTMLElement).textContent = `${after === before ? 'unchanged' : after} ${peers}`;

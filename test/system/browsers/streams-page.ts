@@ -22,4 +22,4 @@ async function read(ending: string): Promise<string> {
 }
 
 const results = [await read('return'), await read('throw'), await read('break')];
-(document.getElementById('state') as HTMLElement).innerText = results.join('; ');
+(document.getElementById('state') as HTMLElement).textContent = results.join('; ');

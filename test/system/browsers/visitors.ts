@@ -86,7 +86,7 @@ async function webKitVisitor(url: string): Promise<Visitor> {
     if (value?.error) throw new Error(`WebDriver: ${value.error}: ${value.message}`);
     return value;
   };
-  for (const untilMs = performance.now() + DRIVER_MS; ; ) {
+  for (const untilMs = performance.now() + DRIVER_MS; ;) {
     const answers = await call('GET', '/status').catch((error) => {
       if (performance.now() > untilMs) throw error;
     });

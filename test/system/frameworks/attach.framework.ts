@@ -30,10 +30,9 @@ let project: Project;
 let runtimes: Record<string, string[]>;
 beforeAll(async () => {
   project = await createProject('servers');
-  const [nodes, others] = [await install('nodes'), await install('bun-deno')];
+  const others = await install('bun-deno');
   runtimes = {
     node: [process.execPath],
-    node26: [join(nodes, 'node26/bin/node')],
     bun: [join(others, 'bun/bin/bun.exe')],
     deno: [join(others, 'deno/deno'), 'run', '--allow-all', '--cached-only'],
   };
@@ -60,10 +59,7 @@ async function overHttp2(origin: string, path: string): Promise<number> {
 }
 
 test.each([
-  ...['http', 'http2', 'ws', 'fastify', 'hono'].flatMap((host) => [
-    [host, 'node'],
-    [host, 'node26'],
-  ]),
+  ...['http', 'http2', 'ws', 'fastify', 'hono'].map((host) => [host, 'node']),
   ...['http', 'ws', 'fastify', 'hono'].flatMap((host) => [
     [host, 'bun'],
     [host, 'deno'],

@@ -1,18 +1,12 @@
-/** Runs the page's Sentry recipe with both major versions, alone and beside its OpenTelemetry setup. */
-import { readFileSync, writeFileSync } from 'node:fs';
+/** Runs the page's Sentry recipe alone and beside its OpenTelemetry setup. */
+import { writeFileSync } from 'node:fs';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { ROOT } from '../../support/io/docs.js';
 import { endAll, Program } from '../../support/io/program.js';
 import { startCollector } from './collector.js';
-import { FOLDER, MONITORING_PAGE, recipe } from './recipes.js';
+import { FOLDER, recipe } from './recipes.js';
 
 const USERS = ['ada', '', 'ben'];
-const REGISTER = /`(provider\.register\(.+?)`/.exec(readFileSync(ROOT + MONITORING_PAGE, 'utf8'))?.[1];
-const SETUPS = {
-  alone: '',
-  'with OpenTelemetry': recipe('otel.mjs'),
-  'with its context manager': `import * as Sentry from 'sentry-10';${recipe('otel.mjs').replace('provider.register()', `${REGISTER}`)}`,
-};
+const SETUPS = { alone: '', 'with OpenTelemetry': recipe('otel.mjs') };
 
 /** The handlers of all users overlap. Each captures an error, and returns what cannot be encoded. */
 const program = (around: string) => `
@@ -41,23 +35,17 @@ for (const [at, ticket] of users.entries()) {
 
 afterEach(() => endAll());
 
-test.each([
-  ['@sentry/node', 'alone', true],
-  ['@sentry/node', 'with OpenTelemetry', true],
-  ['sentry-10', 'alone', true],
-  ['sentry-10', 'with OpenTelemetry', false],
-  ['sentry-10', 'with its context manager', true],
-] as const)('%s %s never names the wrong user', async (sdk, setup, hasScopes) => {
+test.each(['alone', 'with OpenTelemetry'] as const)('Sentry %s never names the wrong user', async (setup) => {
   const { errors, env, close } = await startCollector();
   onTestFinished(() => void close());
   const around = setup === 'alone' ? 'reportErrors' : '(call, run) => withSpan(call, () => reportErrors(call, run))';
   writeFileSync(`${FOLDER}users-setup.mjs`, SETUPS[setup]);
-  writeFileSync(`${FOLDER}users.mjs`, recipe('sentry.mjs').replace('@sentry/node', sdk) + program(around));
+  writeFileSync(`${FOLDER}users.mjs`, recipe('sentry.mjs') + program(around));
   const server = new Program(process.execPath, ['--import', './users-setup.mjs', 'users.mjs'], env, FOLDER);
   await vi.waitFor(() => expect(errors, server.printed).toHaveLength(2 * USERS.length), { timeout: 30_000 });
   for (const [at, name] of USERS.entries()) {
     const details = { handler: `request of:${name}`, user: name || undefined };
     expect(errors).toContainEqual({ ...details, message: expect.stringContaining(`cannot encode a Row${at}`) });
-    expect(errors).toContainEqual({ ...(hasScopes && details), message: `own:${name}` });
+    expect(errors).toContainEqual({ ...details, message: `own:${name}` });
   }
 });

@@ -156,16 +156,18 @@ async function startWorkerd(
     // Hides warnings about our own package that esbuild would suppress in node_modules.
     logLevel: 'error',
   });
-  const miniflare = new workerd.Miniflare({
-    cf: false,
-    host: '127.0.0.1',
-    port,
-    modules: true,
-    script: outputFiles?.[0]?.text as string,
-    bindings,
-    compatibilityDate: '2026-04-01',
-    durableObjects,
-  });
+  const miniflare = new workerd.Miniflare(
+    workerd.convertV4MiniflareOptions({
+      cf: false,
+      host: '127.0.0.1',
+      port,
+      modules: true,
+      script: outputFiles?.[0]?.text as string,
+      bindings,
+      compatibilityDate: '2026-04-01',
+      durableObjects,
+    }),
+  );
   await miniflare.ready;
   return miniflare;
 }

@@ -8,7 +8,7 @@ import { rawClient, rawServer } from '../../support/io/websocket-peers.js';
 import { after, BUN, DENO } from './members-hosts.js';
 
 const RUNTIMES: [string, string[]][] = [
-  ['Node', [process.execPath, '--no-warnings', ...('WebSocket' in globalThis ? [] : ['--experimental-websocket'])]],
+  ['Node', [process.execPath, '--no-warnings']],
   ['Deno', DENO],
   ['Bun', BUN],
 ];

@@ -51,7 +51,7 @@ await describeReleases('broadcasts beside released members', (released) => {
       await setTimeout(20);
     };
     const untilOneHop = async () => {
-      for (const before = inOneHop(); inOneHop() === before; ) await send();
+      for (const before = inOneHop(); inOneHop() === before;) await send();
     };
     await vi.waitFor(() => expect(others.map((one) => one.members().length)).toEqual([3, 3]), 20_000);
     await untilOneHop();

@@ -30,11 +30,11 @@ async function serve(listener: RequestListener) {
   return { server, url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/` };
 }
 
-/** A member that has an idle connection to a server. */
+/** A member that has an idle connection to a server, which resets it when the next request arrives. */
 async function connected() {
   const paths: unknown[] = [];
   const { server, url } = await serve((request, response) => {
-    paths.push(request.url);
+    if (paths.push(request.url) === 2) return void response.destroy();
     request.resume().on('end', () => response.writeHead(204).end());
   });
   const { transport } = await member();
@@ -85,17 +85,15 @@ test.each(['http://localhost:1/', 'https://localhost:1/'])('an imitation of Node
 });
 
 test.each([8, 20_000])('%i bytes survive a connection that has just closed', async (bytes) => {
-  const { server, url, transport, paths } = await connected();
-  server.closeAllConnections();
+  const { url, transport, paths } = await connected();
   await transport.send(url, new Uint8Array(bytes), SEND);
-  expect(paths).toHaveLength(2);
+  expect(paths).toHaveLength(3);
 });
 
 test('a frame for a Go peer is never repeated', async () => {
-  const { server, url, transport, paths } = await connected();
-  server.closeAllConnections();
+  const { url, transport, paths } = await connected();
   await expect(transport.send(url, FRAME, { ...SEND, connection: 'single' })).rejects.toSatisfy(isCut);
-  expect(paths).toHaveLength(1);
+  expect(paths).toHaveLength(2);
 });
 
 test('a reset of a new connection is not repeated', async () => {
@@ -107,7 +105,7 @@ test('a reset of a new connection is not repeated', async () => {
 
 test('a refused repeat does not prove that nothing arrived', async () => {
   const { server, url, transport } = await connected();
-  server.close().closeAllConnections();
+  server.once('request', () => server.close());
   await expect(transport.send(url, FRAME, SEND)).rejects.toSatisfy(isCut);
   await expect(transport.send(url, FRAME, SEND)).rejects.toMatchObject({ isNotRun: true });
 });

@@ -118,7 +118,7 @@ test('a pause of this process extends the frame deadline', async () => {
   other.socket.write(frame);
   await host.frames(1);
   peer.socket.write(frame.slice(5));
-  for (const untilMs = performance.now() + timeoutMs * 2; performance.now() < untilMs; );
+  for (const untilMs = performance.now() + timeoutMs * 2; performance.now() < untilMs;);
   await host.frames(2);
   assert.equal(host.counts.get('slowConnections'), undefined);
 });

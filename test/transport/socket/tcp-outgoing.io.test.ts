@@ -101,7 +101,7 @@ test('a single frame gets its own connection, as Go expects', async () => {
     streams.push(
       new Promise((resolve) => {
         const chunks: Buffer[] = [];
-        socket.on('data', (chunk) => chunks.push(chunk)).on('end', () => resolve(Buffer.concat(chunks)));
+        socket.on('data', (chunk: Buffer) => chunks.push(chunk)).on('end', () => resolve(Buffer.concat(chunks)));
       }),
     );
   });

@@ -302,6 +302,7 @@ describe('hostile or odd surroundings', () => {
   test('falls back to the real WebSocket, or throws without one', () => {
     class Real {}
     const given = { WebSocket: Real as never };
+    vi.stubGlobal('navigator', {});
     expect(sharedTabs(given)).toBe(Real);
     vi.stubGlobal('navigator', { locks: {} });
     vi.stubGlobal('BroadcastChannel', undefined);

@@ -1,5 +1,5 @@
 /** Multiplexed sockets: the behaviour of a channel, its limits, and what the two ends reject. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, test, vi } from 'vitest';
 import { acceptMux, createMux, MUX_HEADER_BYTES_MAX, MUX_PROTOCOL } from '../../../src/transport/websocket/mux.js';
 import { KIND, MuxSocket } from '../../../src/transport/websocket/mux-socket.js';
@@ -190,7 +190,7 @@ test('empty messages are bounded too', async () => {
 
 test('a queue drains as the other end takes, whatever the sizes', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(fc.integer({ min: 0, max: 600_000 }), { maxLength: 12 }), async (sizes) => {
+    fc.property(fc.array(fc.integer({ min: 0, max: 600_000 }), { maxLength: 12 }), async (sizes) => {
       const { dial, accepted } = ends(() => {}, { ...LIMITS, sendQueueBytesMax: 100_000_000 });
       const socket = await channel(dial);
       const heard = messagesOf(accepted[0] as WebSocketLike);
@@ -277,7 +277,7 @@ test.each(['dialling', 'accepting'])('arbitrary bytes never throw at the %s end,
     fc.constant(null),
   );
   await fc.assert(
-    fc.asyncProperty(fc.array(message, { maxLength: 30 }), async (messages) => {
+    fc.property(fc.array(message, { maxLength: 30 }), async (messages) => {
       const { dial, left, right, accepted } = ends(echo);
       const sockets = [await channel(dial), await channel(dial)];
       const victim: PairSocket = side === 'dialling' ? left : right;

@@ -1,5 +1,5 @@
 /** The writer and reader of lone frames, against those of all packets. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
 import { aesGcm } from '../../../src/cipher/aes-gcm.node.js';
@@ -85,9 +85,9 @@ function outcome(decode: () => unknown): unknown {
   }
 }
 
-test('writes the same bytes, and never changes them', () => {
+test('writes the same bytes, and never changes them', async () => {
   const lone = new LoneFrames(env);
-  const frames = fc.sample(packets, 600).flatMap((packet) => {
+  const frames = (await fc.sample(packets, { numRuns: 600 })).flatMap((packet) => {
     const frame = lone.encode(packet) as Uint8Array | undefined;
     const general = encodeNativeFrame(packet, env) as Uint8Array;
     // The reader takes exactly the packets that the writer takes.
@@ -98,12 +98,12 @@ test('writes the same bytes, and never changes them', () => {
   for (const { frame, general } of frames) expect(frame.join()).toBe(general.join());
 });
 
-test('accepts and rejects the same damaged frames', () => {
+test('accepts and rejects the same damaged frames', async () => {
   const lone = new LoneFrames(env);
   let accepted = 0;
-  for (const packet of fc.sample(
+  for (const packet of await fc.sample(
     packets.filter((one) => !!lone.encode(one)),
-    6,
+    { numRuns: 6 },
   )) {
     const whole = encodeNativeFrame(packet, env) as Uint8Array;
     const headBytes = whole.length - (packet.batch?.segments[0]?.total ?? 0);

@@ -1,6 +1,6 @@
 /** Native packets: everything that a core can send survives a round trip, and invalid bytes are only ever rejected. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { GossipError } from '../../../src/base/errors.js';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
@@ -94,7 +94,7 @@ const terms = fc.record({
 const leafExtensions = fc.record({ terms }, { requiredKeys: [] });
 const type = <T extends NativePacket['type']>(name: T) => fc.constant(name);
 // Few origins, so that consecutive messages often share one.
-const name = { origin: fc.oneof(id, fc.constantFrom(...fc.sample(id, 2))), messageId: time };
+const name = { origin: fc.oneof(id, fc.constantFrom(...(await fc.sample(id, { numRuns: 2 })))), messageId: time };
 const hops = fc.nat(255);
 const broadcast = { ...name, messageType, hops, reliable: fc.boolean(), tag: text, payload };
 const gossiped = { ...broadcast, messageType: fc.oneof(messageType, fc.constant(BUNDLE)) };
@@ -243,8 +243,8 @@ function decode(bytes: Uint8Array): NativePacket | undefined {
   }
 }
 
-test('every packet survives a round trip, compressed or not', () => {
-  fc.assert(
+test('every packet survives a round trip, compressed or not', async () => {
+  await fc.assert(
     fc.property(packet, (one) => {
       for (const wire of wires) {
         const frame = wire.encode({ ...one, compress: true }, false) as Uint8Array;
@@ -255,8 +255,8 @@ test('every packet survives a round trip, compressed or not', () => {
   );
 });
 
-test('detects truncation and padding, except in trailing payloads', () => {
-  fc.assert(
+test('detects truncation and padding, except in trailing payloads', async () => {
+  await fc.assert(
     fc.property(packet, fc.double({ min: 0, max: 0.999, noNaN: true }), (one, part) => {
       const bytes = encodePacket(one, env);
       const cut = bytes.subarray(0, Math.floor(bytes.length * part));
@@ -275,8 +275,8 @@ test('detects truncation and padding, except in trailing payloads', () => {
   );
 });
 
-test('arbitrary bytes of any type decode or are rejected', () => {
-  fc.assert(
+test('arbitrary bytes of any type decode or are rejected', async () => {
+  await fc.assert(
     fc.property(fc.nat(25), fc.uint8Array({ maxLength: 300, size: 'max' }), (first, rest) => {
       decode(Uint8Array.of(first, ...rest));
     }),
@@ -284,8 +284,8 @@ test('arbitrary bytes of any type decode or are rejected', () => {
   );
 });
 
-test('a corrupted packet is rejected or can be re-encoded', () => {
-  fc.assert(
+test('a corrupted packet is rejected or can be re-encoded', async () => {
+  await fc.assert(
     fc.property(packet, fc.nat(), fc.nat(255), (one, at, byte) => {
       const bytes = encodePacket(one, env);
       bytes[at % bytes.length] = byte;

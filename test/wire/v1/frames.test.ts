@@ -1,6 +1,6 @@
 /** The Go library's wire format: its golden frames, round trips, and malformed frames. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { GossipError } from '../../../src/base/errors.js';
 import { DEFAULT_LIMITS, type Limits } from '../../../src/base/limits.js';
@@ -229,8 +229,8 @@ const envs: [string, NativeEnv][] = [
 ];
 
 describe.each(envs)('%s', (_name, env) => {
-  test('decode(encode(packet)) is the packet', () => {
-    fc.assert(
+  test('decode(encode(packet)) is the packet', async () => {
+    await fc.assert(
       fc.property(packets, fc.boolean(), ({ packet, replyTo }, plain) => {
         const frame = encodeV1Frame(packet, env, { plain }) as Uint8Array;
         expect(decodeV1Frame(frame, env, { plain, ...(replyTo === undefined ? {} : { replyTo }) })).toEqual(packet);
@@ -240,14 +240,14 @@ describe.each(envs)('%s', (_name, env) => {
   });
 });
 
-test('uses the header fast path only for identical bytes', () => {
+test('uses the header fast path only for identical bytes', async () => {
   const generic = (packet: V1Packet, { codec }: NativeEnv) => {
     const bytes = (of: string | undefined) => of && memberIdToBytes(of);
     const { type, senderId, targetId, tag, messageId, ttl } = packet;
     return codec.encode({ mt: type, si: bytes(senderId), ti: bytes(targetId), tag, mi: messageId, ttl });
   };
   const [own, foreign] = [envOf(msgpack()), envOf(almost)];
-  fc.assert(
+  await fc.assert(
     fc.property(packets, ({ packet }) => {
       for (const env of [own, foreign]) {
         const frame = encodeV1Frame(packet, env, { plain: true }) as Uint8Array;

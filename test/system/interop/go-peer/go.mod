@@ -1,6 +1,6 @@
 module isogossip.test/gopeer
 
-go 1.26.0
+go 1.27.0
 
 require (
 	github.com/paularlott/gossip v0.12.7
