@@ -60,7 +60,8 @@ const INDEX_BYTES = 200;
 
 /** Entries with the same id are versions of each other. */
 export function idOf({ kind, key, field, writer }: Pick<EntryData, 'kind' | 'key' | 'field' | 'writer'>): string {
-  return kind === 'register' ? `r\0${key}` : `${kind[0]}\0${key}\0${field}\0${writer}`;
+  // `join` makes a flat string. V8 would keep two copies of a concatenated one, if it is both sliced and a key of a Map.
+  return (kind === 'register' ? ['r', key] : [kind[0], key, field, writer]).join('\0');
 }
 
 /** Adds the id, size and hash to an entry. */
