@@ -1,6 +1,6 @@
 /** The heap cost of a member after garbage collection, for rows decoded from packets. */
 
-import { assert, beforeAll, test } from 'vitest';
+import { assert, test } from 'vitest';
 import { REVISION } from '../../../src/base/features.js';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
 import type { Metadata } from '../../../src/base/metadata.js';
@@ -75,22 +75,19 @@ function bytesPerMember(metadataOf: (n: number) => Metadata, isNews = false): nu
   return bytes;
 }
 
-// Compiled code also takes heap, once.
-beforeAll(() => {
-  bytesPerMember(() => ({}), true);
-});
+/** Code that V8 compiles meanwhile also takes heap, but only in the first runs. */
+const least = (measure: () => number) => Math.min(measure(), measure(), measure());
 
 test('a member takes at most 300 bytes of heap', () => {
   assert.isAtMost(
-    bytesPerMember(() => ({})),
+    least(() => bytesPerMember(() => ({}))),
     300,
   );
 });
 
 test('a member takes no more heap after being gossiped', () => {
   const measure = () => bytesPerMember(() => ({}), true);
-  // Code that V8 compiles meanwhile only adds to one of them.
-  assert.isAtMost(Math.min(measure(), measure()), 300);
+  assert.isAtMost(least(measure), 300);
 });
 
 test('metadata costs its values and no hidden class', () => {
@@ -99,5 +96,8 @@ test('metadata costs its values and no hidden class', () => {
   const before = heapBytes();
   for (let n = 0; n < MEMBERS; n++) kept.push(codec.decode(codec.encode(metadataOf(n))));
   const alone = (heapBytes() - before) / kept.length;
-  assert.isAtMost(bytesPerMember(metadataOf), 300 + alone);
+  assert.isAtMost(
+    least(() => bytesPerMember(metadataOf)),
+    300 + alone,
+  );
 });
