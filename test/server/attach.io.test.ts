@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer, get, type Server as HttpServer } from 'node:http';
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2';
-import type { AddressInfo, Server as NetServer, Socket } from 'node:net';
+import { type AddressInfo, connect as connectTcp, type Server as NetServer, type Socket } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { connect } from '../../src/client/index.js';
@@ -219,6 +219,28 @@ test('a response through request.socket refuses the visitor', async () => {
     'response',
   );
   expect([refusal.statusCode, await refusal.toArray()]).toEqual([401, []]);
+});
+
+test.each([
+  ['Content-Length: 1', 'x'],
+  ['Transfer-Encoding: chunked', '0\r\n\r\n'],
+])('a handshake with %s cannot pass a refusal', async (header, body) => {
+  const { server } = await start();
+  const http = createServer().on('upgrade', ({ socket }) => socket.write(response(401)));
+  server.attach(http);
+  const key = `Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: ${Buffer.alloc(16).toString('base64')}`;
+  const socket = connectTcp(await listen(http), '127.0.0.1');
+  socket.write(
+    `GET /gossip HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n${key}\r\n${header}\r\n\r\n`,
+  );
+  let received = '';
+  for await (const chunk of socket) {
+    // Node.js treats a body differently if it arrives after the headers.
+    if (!received) socket.write(body);
+    received += chunk;
+    expect(received).not.toContain('HTTP/1.1 101');
+  }
+  expect(received).toMatch(/^HTTP\/1.1 401/);
 });
 
 test('a visitor cannot forge a header that a listener sets', async () => {
