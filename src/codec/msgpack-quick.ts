@@ -27,7 +27,7 @@ const BYTES = 0xc4;
 export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Array | undefined {
   /**
    * Small results share a buffer of this size, because allocating one for each takes ten times as long as encoding.
-   * Source: Node's Buffer.poolSize.
+   * Source: guess; a small result that is kept retains the whole buffer.
    */
   const POOL_BYTES = 8192;
   // One level below the limit, because the library would not count an empty array at the last level.

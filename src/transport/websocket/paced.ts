@@ -1,6 +1,6 @@
 /**
  * Wraps a client socket of `ws`, and gives it only a few messages at a time while it is backed up.
- * `ws` takes each frame header from Node's buffer pool, so a message in its queue can retain 8 KiB
+ * `ws` takes each frame header from Node's buffer pool, so a message in its queue can retain 64 KiB
  * however small it is.
  */
 import type { WebSocketLike, WebSocketLikeEvent } from './connection.js';
@@ -12,8 +12,8 @@ interface ReportingSocket extends WebSocketLike {
   send(data: Message, written?: () => void): void;
 }
 
-/** Messages that a backed-up socket may hold. Source: at 8 KiB each, the usual high-water mark. */
-const WRITING_MAX = 128;
+/** Messages that a backed-up socket may hold. Source: at 64 KiB each, the usual high-water mark. */
+const WRITING_MAX = 16;
 const OPEN = 1;
 
 export class PacedSocket implements WebSocketLike {
