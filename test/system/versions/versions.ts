@@ -1,7 +1,7 @@
 /** Two versions of the package in one process: today's, and the previous release, built from git history. */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { cp, mkdir, mkdtemp, readFile, rename, rm, symlink } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import process from 'node:process';
@@ -72,7 +72,10 @@ async function build(): Promise<void> {
     // A relative path, because GNU tar takes a Windows drive letter for a host name.
     await run('tar', ['-xf', 'released.tar'], { cwd: scratch });
     await symlink(join(ROOT, 'node_modules'), join(scratch, 'node_modules'), 'junction');
-    await run(process.execPath, ['build.mjs'], { cwd: scratch });
+    // The script looks for the compiler where that release had it.
+    const script = join(scratch, 'build.mjs');
+    await writeFile(script, (await readFile(script, 'utf8')).replace('typescript/bin/tsc', 'typescript/bin/tsc6'));
+    await run(process.execPath, [script], { cwd: scratch });
     const copy = `${BUILT}.${process.pid}`;
     await mkdir(copy, { recursive: true });
     await cp(join(scratch, 'dist'), join(copy, 'dist'), { recursive: true });
