@@ -27,11 +27,13 @@ beforeAll(async () => {
   await symlink(ROOT, join(folder, 'node_modules/isogossip'));
   await writeFile(join(folder, 'package.json'), '{ "type": "module" }');
   for (const { path, code } of files) await writeFile(path, code);
-  // The oldest Node runs no TypeScript.
-  const options = { absWorkingDir: folder, bundle: true, format: 'esm' } as const;
-  const entryPoints = ['cards-server.ts', 'cards.test.ts'];
-  await build({ ...options, entryPoints, outdir: '.', platform: 'node', packages: 'external' });
-  await build({ ...options, entryPoints: ['cards-page.ts'], outfile: 'page.js' });
+  await build({
+    absWorkingDir: folder,
+    bundle: true,
+    format: 'esm',
+    entryPoints: ['cards-page.ts'],
+    outfile: 'page.js',
+  });
 });
 afterAll(async () => {
   await endAll();
@@ -60,7 +62,7 @@ test('the files compile strictly, without a cast', () => {
 });
 
 test('the printed test passes', async () => {
-  const run = new Program(process.execPath, ['--test', 'cards.test.js'], {}, folder);
+  const run = new Program(process.execPath, ['--test', 'cards.test.ts'], {}, folder);
   expect(await run.ended, run.printed).toBe(0);
   expect(run.printed).toMatch(/pass 1/);
 });
@@ -71,7 +73,7 @@ test('the page has cards, cursors and a logout', async () => {
   const url = `http://127.0.0.1:${port}/?room=plans`;
   const server = new Program(
     process.execPath,
-    ['--env-file=cards.env', 'cards-server.js'],
+    ['--env-file=cards.env', 'cards-server.ts'],
     { PORT: `${port}` },
     folder,
   );

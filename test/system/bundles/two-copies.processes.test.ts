@@ -1,4 +1,4 @@
-/** A process that both imports and requires the package. */
+/** Processes that load the package in unusual ways. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
@@ -38,11 +38,30 @@ await Promise.all([first.leave(), second.leave()]);
 
 test.each([
   { copies: 1, flags: [] },
-  // As in Jest, and in Node before 20.19.
+  // As in Jest.
   { copies: 2, flags: ['--no-experimental-require-module'] },
 ])('works with $copies loaded copies of the package', async ({ copies, flags }) => {
   const args = [...flags, '--input-type=module', '-e', PROGRAM];
   const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT });
   const classes = [true, true, true];
   expect(JSON.parse(stdout)).toEqual({ copies, shared: true, code: 'NO', classes, plain: false, leaves: 0 });
+});
+
+/** The server's entry loads most of its code at the first start. */
+const STARTED_IN_REQUEST = `
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { startCluster } from 'isogossip/server';
+
+const user = new AsyncLocalStorage();
+const first = await user.run('ada', () => startCluster());
+const second = await startCluster({ bind: '127.0.0.1:0', join: first.address });
+const who = (await import('isogossip')).defineRequest('who');
+first.handle(who, () => user.getStore() ?? 'nobody');
+console.log(await second.request(first.id, who, null));
+await Promise.all([first.leave(), second.leave()]);
+`;
+
+test('handlers do not inherit the request that started the member', async () => {
+  const args = ['--input-type=module', '-e', STARTED_IN_REQUEST];
+  expect((await promisify(execFile)(process.execPath, args, { cwd: ROOT })).stdout).toBe('nobody\n');
 });
