@@ -28,7 +28,7 @@ export class Program {
   /** Its exit code, or the name of the signal that ended it. */
   readonly ended: Promise<number | string | null>;
   readonly #child: ChildProcess;
-  #wake = () => {};
+  readonly #waiting: (() => void)[] = [];
 
   constructor(command: string, args: readonly string[], env: Record<string, string> = {}, cwd = ROOT) {
     this.#child = spawn(command, args, { cwd, env: { ...process.env, ...env } });
@@ -53,6 +53,10 @@ export class Program {
     });
   }
 
+  #wake(): void {
+    for (const wake of this.#waiting.splice(0)) wake();
+  }
+
   /** Types a line. */
   type(line: string): void {
     this.#child.stdin?.write(`${line}\n`);
@@ -75,10 +79,10 @@ export class Program {
         throw new Error(`it did not print ${what}, but:\n${this.printed}`);
       await new Promise<void>((resolve) => {
         const timer = setTimeout(resolve, leftMs);
-        this.#wake = () => {
+        this.#waiting.push(() => {
           clearTimeout(timer);
           resolve();
-        };
+        });
       });
     }
   }
