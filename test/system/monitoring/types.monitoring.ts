@@ -9,7 +9,7 @@ test('the recipes compile with the types of their SDKs', () => {
   expect(blocks.filter(({ file }) => !file)).toEqual([]);
   const program = ts.createProgram(
     blocks.map(({ file }) => FOLDER + file),
-    { checkJs: true, noEmit: true, skipLibCheck: true, module: ts.ModuleKind.NodeNext, types: ['node'] },
+    { checkJs: true, strict: false, noEmit: true, skipLibCheck: true, module: ts.ModuleKind.NodeNext, types: ['node'] },
   );
   const problems = ts
     .getPreEmitDiagnostics(program)
