@@ -29,8 +29,9 @@ describe('a page', () => {
       const modules = await bundle(join(project.folder, 'page.js'), into);
       const made = await scripts(into);
       expect(modules.join()).toMatch(/index\.browser\.js/);
-      // Webpack's loader of later scripts names it, for browsers without globalThis; it is not called elsewhere.
-      expect(leaks(made.values(), modules)).toEqual(name === 'webpack' ? ['makes a Function of a text'] : []);
+      // Webpack copies this constant to both of its uses. Its module is there only once.
+      const inlined = name === 'webpack' ? ['says twice: the peer sends but does not read'] : [];
+      expect(leaks(made.values(), modules)).toEqual(inlined);
     },
   );
 });

@@ -296,7 +296,8 @@ function wrap(child: ChildProcess, kind: PeerKind, args: readonly string[]): Pee
       listeners.add(listener);
     },
     send(command) {
-      child.stdin?.write(`${JSON.stringify(command)}\n`);
+      // The stand-in reads with `readline`, which also ends a line at U+2028.
+      child.stdin?.write(`${JSON.stringify(command).replaceAll('\u2028', '\\u2028')}\n`);
     },
     call(command, deadlineMs) {
       const ref = `ref-${++refs}`;

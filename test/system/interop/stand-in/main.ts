@@ -47,7 +47,8 @@ function usage(problem: string): never {
 }
 
 function emit(event: Event): void {
-  process.stdout.write(`${JSON.stringify(event)}\n`);
+  // Go's encoder escapes this line separator too.
+  process.stdout.write(`${JSON.stringify(event).replaceAll('\u2028', '\\u2028')}\n`);
 }
 
 const OK: Event = { event: 'ok' };
