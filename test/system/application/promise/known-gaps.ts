@@ -18,14 +18,24 @@ const DIAL_MS = 10;
 /** A silent address is reported within this time after DNS has dropped it. */
 const REPORTED_MS = 45_000;
 
+/** How long a server remembers an address that DNS has dropped. */
+const REMEMBERED_MS = 60_000;
+
 type Lookup = Replica['lookups'][number];
 
-/** Whether a server saw an address of a pod only after the deletion, and had no older server to leave it to. */
+/**
+ * Whether a server saw an address of a pod only after the deletion, or had forgotten it by then, and had no older
+ * server to leave it to.
+ */
 function sawOnlyDeleted(server: Replica, pod: Pod, address: string, staleMs: number): boolean {
-  const at = server.lookups.findIndex(({ addresses }) => addresses.includes(address));
-  const seenMs = server.lookups[at]?.atMs ?? 0;
+  const { lookups } = server;
+  const lists = (at: number) => lookups[at]?.addresses.includes(address);
+  const isLate = (at: number) => at > 0 && (lookups[at] as Lookup).atMs > pod.endMs - DIAL_MS;
+  const remembers = (atMs: number) =>
+    lookups.some((next, at) => lists(at - 1) && !isLate(at - 1) && next.atMs > atMs - REMEMBERED_MS);
+  const isStrange = lookups.some(({ atMs }, at) => lists(at) && isLate(at) && !remembers(atMs));
   const isMet = [...server.met.keys()].some((one) => one === pod && one.address === address);
-  return at > 0 && seenMs > pod.endMs - DIAL_MS && !isMet && !hasElder(server, pod.endMs + staleMs);
+  return isStrange && !isMet && !hasElder(server, pod.endMs + staleMs);
 }
 
 /** Stale DNS listed no other replica that runs. */
