@@ -66,6 +66,10 @@ async function run(seed: number): Promise<void> {
   const tabs: Tab[] = [];
   const voters = [net.members[0]?.id as string];
 
+  let round = 0;
+  /** The same in all scopes. A cancelled id stays cancelled, so each round has its own. */
+  const keptId = () => `report${round}`;
+
   const checkSender = (data: string, from: { scope?: string | undefined }) => {
     if (!data.includes(markOf(from.scope))) problems.add(`a server got "${data}" from ${from.scope}`);
     return data;
@@ -140,9 +144,9 @@ async function run(seed: number): Promise<void> {
       ...SCOPES.map((tenant) => () => (channels as Client).publish(`${tenant}/room`, chat, text('one-off'))),
       async () => got(await (browser as Client).request(echo, text('request'))),
       async () => read(await streams.open(report, text('stream'))),
-      async () => read(await streams.open(report, text('kept'), { id: 'report' })),
-      async () => read(await streams.resume(report, 'report')),
-      () => streams.cancel(report, 'report'),
+      async () => read(await streams.open(report, text('kept'), { id: keptId() })),
+      async () => read(await streams.resume(report, keptId())),
+      () => streams.cancel(report, keptId()),
     ];
     if (leaf) {
       ids.set(leaf.id, scope);
@@ -235,7 +239,7 @@ async function run(seed: number): Promise<void> {
     await openTab('leaf', scope, 'eve', true);
     await openTab('client', scope, 'ada');
   }
-  for (let round = 0; round < ROUNDS; round++) {
+  for (; round < ROUNDS; round++) {
     for (const tab of tabs) tab.act();
     await net.advance(random.below(20));
     if (round > 1) await faults[(round + seed) % faults.length]?.();

@@ -34,12 +34,13 @@ scenario('a response to a caller that has left delays nothing', async (app, gone
 });
 
 scenario('a response to a caller that left long ago delays nothing', async (app, gone, last) => {
-  await last.run(() => last.cluster.handle(WORK, () => sleep(45_000)));
+  await last.run(() => last.cluster.handle(WORK, () => sleep(58_000)));
   gone.spawn(() => gone.cluster.request(last.cluster.id, WORK, null, { timeoutMs: 60_000 }));
   await app.sleep(100);
   await leave(app, gone);
   gone.powerOff();
-  await app.sleep(43_000);
+  // It becomes dead at the first clean-up after 30 s, and those are up to 25 s apart.
+  await app.sleep(56_000);
   expect(last.cluster.member(gone.cluster.id)?.state).toBe('dead');
 });
 
