@@ -82,7 +82,8 @@ class Run extends DurableWorld {
     }
     await this.#settle();
     this.isCalm = true;
-    await this.pass(15_000);
+    // A request for a leaf's entries that was lost just before can take 80 s to time out.
+    await this.pass(70_000);
     const loaded = await this.load();
     for (const replica of [loaded, ...this.processes.map((one) => one.replica)]) {
       this.#verify(replica);
