@@ -25,16 +25,19 @@ const ALIASES = {
 
 /** Describes each entry by the first sentence of its file. */
 export function importsPage({ entries }) {
-  const rows = entries.map(({ path, file, exports, isomorphic }) => {
+  const valuesOf = ({ exports }) => exports.filter(({ isValue }) => isValue).map(({ name }) => code(name));
+  const main = entries.find(({ subpath }) => subpath === '.');
+  const row = (entry) => {
+    const { path, file } = entry;
     const [sentence] = (ALIASES[path] ?? commentIn(file.text)).replace(/^`isogossip.*?`: /, '').split(/(?<=\.) /);
-    const values = exports.filter(({ isValue }) => isValue).map(({ name }) => code(name));
-    return [
-      code(path),
-      sentence.replace(/^./, (first) => first.toUpperCase()),
-      values.join(', '),
-      isomorphic ? '' : 'yes',
-    ];
-  });
+    const values = valuesOf(entry);
+    const repeated = entry !== main && valuesOf(main).every((name) => values.includes(name));
+    const shown = repeated
+      ? ['Those of `isogossip`', ...values.filter((name) => !valuesOf(main).includes(name))]
+      : values;
+    return [code(path), sentence.replace(/^./, (first) => first.toUpperCase()), shown.join(', ')];
+  };
+  const head = ['import path', 'provides', 'exports besides types'];
   return `# Import paths
 
 Most programs need only [six of these paths](compatibility.md).
@@ -42,7 +45,13 @@ Each feature has its own import path, so a bundle contains only what you import.
 [\`require\`](../integrations/nestjs.md). In a browser bundle, \`isogossip\` creates only [leaves](../guide/leaves.md).
 The [support matrix](runtimes-matrix.md) shows what is tested in each runtime.
 
-${table(['import path', 'provides', 'exports besides types', 'needs `node:` modules'], rows)}`;
+## Paths that work without \`node:\` modules
+
+${table(head, entries.filter(({ isomorphic }) => isomorphic).map(row))}
+
+## Paths that need \`node:\` modules
+
+${table(head, entries.filter(({ isomorphic }) => !isomorphic).map(row))}`;
 }
 
 /** @returns the page, and the codes that the docstring of `GossipErrorCode` does not describe. */
