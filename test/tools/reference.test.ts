@@ -2,13 +2,17 @@
 import { expect, test } from 'vitest';
 import { undescribed } from '../../tools/reference/api.mjs';
 import { statedValue } from '../../tools/reference/defaults.mjs';
+import { withoutInputTypes } from '../../tools/reference/methods.mjs';
+import { loadMetrics, metricsPage } from '../../tools/reference/metrics.mjs';
 import { optionsPage } from '../../tools/reference/options.mjs';
 import { ts } from '../support/typescript.js';
 
 /** The page for a function `open` whose option `waitMs` has this docstring. */
-function pageOf(doc: string, body: string) {
-  const text = `const SECOND_MS = 1000;
-    export function open(options: {\n/** ${doc} */\nwaitMs?: number }) { ${body} }`;
+const pageOf = (doc: string, body: string) =>
+  pageOfSource(`const SECOND_MS = 1000;
+    export function open(options: {\n/** ${doc} */\nwaitMs?: number }) { ${body} }`);
+
+function pageOfSource(text: string) {
   const file = ts.createSourceFile('/open.ts', text, ts.ScriptTarget.ES2022, true);
   const host = { ...ts.createCompilerHost({}), getSourceFile: () => file };
   const checker = ts.createProgram(['/open.ts'], { noLib: true, types: [] }, host).getTypeChecker();
@@ -59,4 +63,50 @@ test.each([
   ['2026-01-01', undefined],
 ])('reads the value of "%s"', (text, value) => {
   expect(statedValue(text)).toBe(value);
+});
+
+test('omits the column of defaults if no option has one', () => {
+  expect(pageOf('How long to wait.', '').page).toContain('| `waitMs` | `number` | How long to wait. |');
+});
+
+test('links to inherited options once, through the call that has them all', () => {
+  const { page, anchors } = pageOfSource(`
+    interface A {\n/** First. */\na?: number }
+    interface B extends A {\n/** Second. */\nb?: number }
+    interface C extends B {\n/** Third. */\nc?: number }
+    export function one(options: A) {}
+    export function two(options: B) {}
+    export function three(options: C) {}
+    export function alias(options: C) {}`);
+  const [, two, three] = page.split(/### t\w+/);
+  expect(two).toContain('It also takes `a` as in [one](#one).');
+  expect(three).toContain('It also takes the options of [two](#two).');
+  expect(three).not.toContain('[one]');
+  expect(anchors.get('alias')).toBe('three');
+});
+
+test.each([
+  ['<T, Input = T>(message: MessageType<T, Input>, data: Input)', '<T>(message: MessageType<T>, data: T)'],
+  [
+    '<Q, A, QInput = Q, AInput = A>(request: RequestType<Q, A, QInput, AInput>, run: Handler<Q, NoInfer<AInput>>)',
+    '<Q, A>(request: RequestType<Q, A>, run: Handler<Q, A>)',
+  ],
+  ['<State = unknown, Snapshot = unknown>(name: string)', '<State = unknown, Snapshot = unknown>(name: string)'],
+])('shows the signature %s without the types of schema inputs', (signature, shown) => {
+  expect(withoutInputTypes(signature)).toBe(shown);
+});
+
+test('names each metric in exactly one row', async () => {
+  const metrics = await loadMetrics();
+  const { page, problems } = metricsPage(metrics);
+  const cells = page.split('\n').flatMap((line) => /^\| (?:[\w ]+ \| )?(`[^|]*)\|/.exec(line)?.[1] ?? []);
+  const named = cells.flatMap((cell) => cell.match(/[\w.]+/g) ?? []);
+  const expected = Object.keys(metrics).filter((name) => !name.startsWith('leaf.'));
+  expect(named.sort()).toEqual(expected.sort());
+  expect(problems).toEqual([]);
+});
+
+test('reports an internal metric that no longer exists', async () => {
+  const { grafts: _, ...others } = await loadMetrics();
+  expect(metricsPage(others).problems).toEqual([expect.stringContaining('grafts')]);
 });

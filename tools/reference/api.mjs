@@ -74,6 +74,22 @@ export function undescribed(page) {
   });
 }
 
+/**
+ * The anchor that GitHub gives a heading.
+ * @param {string} title
+ */
+export const anchor = (title) =>
+  title
+    .replace(/[^\w -]/g, '')
+    .replaceAll(' ', '-')
+    .toLowerCase();
+
+/**
+ * A link to a heading of the same page.
+ * @param {string} title
+ */
+export const linkTo = (title) => `[${title}](#${anchor(title)})`;
+
 /** A Markdown table. Line breaks in a cell become spaces, and list items keep a line of their own. */
 export function table(head, rows) {
   const cell = (text) =>

@@ -13,13 +13,14 @@ import { optionsPage } from './options.mjs';
 const NOTICE = '<!-- Generated from the source by `npm run reference`. Do not edit. -->';
 
 const api = loadApi();
+const options = optionsPage(api);
 const pages = {
   imports: { page: importsPage(api) },
-  options: optionsPage(api),
+  options,
   errors: errorsPage(api),
   events: eventsPage(api),
-  methods: methodsPage(api),
-  metrics: { page: metricsPage(await loadMetrics()) },
+  methods: methodsPage(api, options.anchors),
+  metrics: metricsPage(await loadMetrics()),
 };
 
 const problems = Object.values(pages).flatMap((result) => result.problems ?? []);

@@ -1,6 +1,6 @@
 // @ts-check
 /** The page of properties and methods of the objects that most programs use. */
-import { docOf, markdownOf, membersOf, table, ts } from './api.mjs';
+import { docOf, linkTo, markdownOf, membersOf, table, ts } from './api.mjs';
 
 /** The types on the page, and where a program gets one. */
 const TYPES = {
@@ -14,10 +14,11 @@ const TYPES = {
 
 const INTRO = `# Methods and properties
 
-This page describes ${Object.keys(TYPES)
-  .map((name) => `[${name}](#${name.toLowerCase()})`)
-  .join(', ')}.
-See also their [options](options.md) and [events](events.md). An [error code](errors.md) stands for a \`GossipError\` with that code.`;
+This page describes ${Object.keys(TYPES).map(linkTo).join(', ')}.
+An [error code](errors.md) stands for a \`GossipError\` with that code.
+
+The signatures show one type for the data of a message or request. If a [schema](../guide/messages.md#validation) transforms it, senders pass
+the schema's input type instead. If a request has no data and you pass no options, you can omit \`data\`.`;
 
 /** Methods whose details are in the manual. The page shows only their first paragraph, and this link. */
 const DETAILS = new Map([
@@ -47,6 +48,24 @@ const typeText = (checker, type) =>
     : checker.typeToString(type);
 
 /**
+ * A signature without the type parameters for the input of a schema, which the introduction explains.
+ * @param {string} signature
+ */
+export function withoutInputTypes(signature) {
+  let text = signature;
+  for (const [declaration, input, output = ''] of signature.matchAll(/, (\w*Input) = (\w+)/g)) {
+    text = text.replace(declaration, '').replaceAll(new RegExp(`NoInfer<${input}>|\\b${input}\\b`, 'g'), output);
+  }
+  return text.replace(/(MessageType<\w+|RequestType<\w+, \w+), [\w, ]+>/, '$1>');
+}
+
+/**
+ * Whether the page shows an overload. Events have their own page, and the introduction covers requests without data.
+ * @param {import('typescript').Signature} signature
+ */
+const isShown = ({ parameters }) => parameters[0]?.name !== 'event' && parameters.at(-1)?.name !== 'none';
+
+/**
  * One overload of a method: its signature, its docstring, and a list of its tags.
  * @param {import('typescript').TypeChecker} checker
  * @param {string} name
@@ -63,14 +82,16 @@ function describeOverload(checker, name, signature, details) {
     return label ? [`- ${label} ${oneLine(markdownOf(tag.comment)).replace(/^(- |GossipError )/, '')}`] : [];
   });
   const doc = details ? `${docOf(node).split('\n\n')[0]} ${details}` : docOf(node);
-  return [`\`${name}${checker.signatureToString(signature, node, flags)}\``, doc, items.join('\n')];
+  const text = withoutInputTypes(checker.signatureToString(signature, node, flags)).replaceAll('; }', ' }');
+  return [`\`${name}${text}\``, doc, items.join('\n')];
 }
 
 /**
  * @param {ReturnType<typeof import('./api.mjs').loadApi>} api
+ * @param {Map<string, string>} anchors - Where the page of options describes each call.
  * @returns the page, and the methods that have no docstring.
  */
-export function methodsPage({ checker, entries }) {
+export function methodsPage({ checker, entries }, anchors) {
   const exported = entries.flatMap(({ exports }) => exports);
   const blocks = [INTRO];
   const problems = [];
@@ -85,10 +106,10 @@ export function methodsPage({ checker, entries }) {
         methods.push(`### ${owner.toLowerCase()}.${member.name}`);
         /** @type {readonly import('typescript').Signature[]} */
         const signatures = type.getCallSignatures();
-        // The page of events describes the overloads of `on` for events.
-        const overloads = signatures.filter(({ parameters }) => parameters[0]?.name !== 'event');
-        const details = DETAILS.get(`${owner}.${member.name}`);
-        for (const one of overloads) methods.push(...describeOverload(checker, member.name, one, details));
+        const call = `${owner}.${member.name}`;
+        for (const one of signatures.filter(isShown))
+          methods.push(...describeOverload(checker, member.name, one, DETAILS.get(call)));
+        if (anchors.has(call)) methods.push(`See its [options](options.md#${anchors.get(call)}).`);
         if (member.name === 'on')
           methods.push(`It also takes the name of an [event](events.md#${owner.toLowerCase()}).`);
       } else properties.push([`\`${member.name}\``, `\`${typeText(checker, type)}\``, docOf(node)]);

@@ -1,5 +1,5 @@
 /** The page of options: one table for each options object that a public function or method takes. */
-import { docOf, isPublic, membersOf, table, ts } from './api.mjs';
+import { anchor, docOf, isPublic, linkTo, membersOf, table, ts } from './api.mjs';
 import { defaultsIn, evaluate, statedValue } from './defaults.mjs';
 
 const INTRO = `# Options and limits
@@ -7,6 +7,16 @@ const INTRO = `# Options and limits
 Names that end in \`Ms\` are milliseconds, and sizes are bytes. An invalid option causes \`ERR_OPTION\`.
 The [production guide](../operate/production.md) describes the environment variables.
 The options of \`cluster.send\`, \`broadcast\` and \`request\` are described with [those methods](methods.md#cluster).`;
+
+/** The index at the top of the page: the calls that a reader looks for first, by area. */
+const INDEX = {
+  Members: ['startCluster', 'createCluster', 'createCluster timing', 'createCluster limits', 'withShutdown'],
+  Services: ['defineRequest', 'createGroup', 'createRing', 'gossipV1'],
+  Browsers: ['startServer', 'createGateway', 'createGateway limits', 'connect', 'createChannels'],
+  'State and work': ['createStore', 'createLocks', 'createElection', 'createQuorum', 'once'],
+  Transports: ['socketTransport', 'httpTransport', 'webSocketTransport'],
+  Tests: ['createTestCluster', 'createSimulation'],
+};
 
 /** Interfaces that a plug-in implements, and that applications do not call. */
 const PLUG_INS = /Transport$|^BunServer$/;
@@ -28,7 +38,10 @@ const REPEATED = {
   webSocketTransport: { connect: ['ticket', 'protocols', 'random'] },
   createSimulation: { createCluster: ['preset', 'timing', 'limits'] },
   'Simulation.gateway': { createGateway: ['pingIntervalMs', 'batchMs', 'resumeMs'] },
-  'TestCluster.addGateway': { startServer: ['expose', 'onPublish', 'connectionLimits'] },
+  'TestCluster.addGateway': {
+    startServer: ['expose', 'onPublish', 'connectionLimits'],
+    createChannels: ['serverOnly'],
+  },
   'TestCluster.addLeaf': { 'TestCluster.connect': ['headers'], connect: ['ticket'] },
 };
 
@@ -36,12 +49,9 @@ const REPEATED = {
 const ORIGIN = /(?<=^\d.*), (as|like|because|which is) .*/;
 
 const code = (text) => `\`${text}\``;
+/** @param {string[]} items */
+const listOf = (items) => new Intl.ListFormat('en-GB').format(items);
 const format = (value) => (typeof value === 'number' ? value.toLocaleString('en-US') : code(value));
-const anchor = (title) =>
-  title
-    .replace(/[^\w -]/g, '')
-    .replaceAll(' ', '-')
-    .toLowerCase();
 
 /** The fields of an options object. Of a union, those of all its variants. */
 function fieldsOf(checker, type) {
@@ -90,7 +100,7 @@ function* callsOf({ checker, entries }) {
       }
       // A method may describe its few options in one tag.
       const tag = options && ts.getJSDocParameterTags(options.valueDeclaration)[0];
-      const summary = ts.getTextOfJSDocComment(tag?.comment)?.replace(/^- /, '').replace(/\s+/g, ' ');
+      const summary = ts.getTextOfJSDocComment(tag?.comment)?.replace(/^- /, '').replace(/^ +/gm, '');
       if (fields.some(({ node }) => docOf(node))) yield { path, name, fields };
       // The page of methods shows that tag for those of a cluster.
       else if (fields.length > 0 && summary && !name.startsWith('Cluster.')) yield { path, name, fields: [], summary };
@@ -191,7 +201,10 @@ function optionsTable(fields) {
       rest,
     ];
   };
-  return table(['option', 'type', 'default', 'description'], fields.map(row));
+  const rows = [['option', 'type', 'default', 'description'], ...fields.map(row)];
+  const hasDefaults = rows.slice(1).some(([, , stated]) => stated);
+  const [head, ...body] = hasDefaults ? rows : rows.map((cells) => cells.toSpliced(2, 1));
+  return table(head, body);
 }
 
 /** The timing options have one default for each preset. */
@@ -224,13 +237,38 @@ function fixedLimits(checker, { exports }, sections) {
     });
 }
 
-/** Names the options that a section takes from another one, or those that it does not take if they are fewer. */
-function sharedLine(fields, home, names) {
-  const link = `[${home.title}](#${anchor(home.title)})`;
-  const lacking = home.own.filter(({ name }) => !fields.some((field) => field.name === name));
-  if (names.length <= lacking.length + 5) return `As in ${link}: ${names.map(code).join(', ')}.`;
-  const except = lacking.length > 0 ? `, except ${lacking.map(({ name }) => code(name)).join(', ')}` : '';
-  return `It also takes the options of ${link}${except}.`;
+/** @typedef {ReturnType<typeof sectionsOf>[number]} Section */
+
+/**
+ * The options among those of another section that a section does not take.
+ * @param {Section} section
+ * @param {{ name: string }[]} options
+ */
+const lackedBy = ({ fields }, options) =>
+  options.map(({ name }) => name).filter((name) => !fields.some((field) => field.name === name));
+
+/**
+ * Says which options a section takes from others: by name, or by those that it does not take if they are fewer.
+ * @param {Section} section
+ * @param {Section[]} sections
+ */
+function sharedText(section, sections) {
+  const homes = sections.filter(({ title }) => section.shared.has(title));
+  // A section that is taken whole has its own links to the rest of its options.
+  const whole = homes.filter((home) => home.shared.size > 0 && lackedBy(section, home.fields).length === 0);
+  const parts = homes
+    .filter(({ title }) => !whole.some(({ shared }) => shared.has(title)))
+    .map((home) => {
+      const names = section.shared.get(home.title);
+      const lacking = lackedBy(section, home.own);
+      const link = linkTo(home.title);
+      if (!whole.includes(home) && names.length <= lacking.length + 5)
+        return `${listOf(names.map(code))} as in ${link}`;
+      return `the options of ${link}${lacking.length > 0 ? ` except ${listOf(lacking.map(code))}` : ''}`;
+    });
+  if (parts.length === 0) return '';
+  const start = section.own.length > 0 ? 'It also takes' : 'It takes';
+  return parts.length > 1 ? `${start}:\n\n${parts.map((part) => `- ${part}`).join('\n')}` : `${start} ${parts[0]}.`;
 }
 
 /** The entries of `REPEATED` whose other section does not describe the option, or gives it another number. */
@@ -247,26 +285,27 @@ function checkRepeated({ title, fields }, sections) {
   });
 }
 
-/** @returns the page, and each default in a docstring that the code does not confirm. */
+/** @returns the page, the anchor for each call, and each default in a docstring that the code does not confirm. */
 export function optionsPage(api) {
   const sections = sectionsOf(api);
   const presets = api.entries.flatMap(({ exports }) => exports).find(({ name }) => name === 'PRESETS');
-  const render = ({ title, fields, own, summary, also, shared }) => [
-    `### ${title}`,
-    summary,
-    also.size > 0 && `Also the options of ${[...also].map(code).join(', ')}.`,
-    own.length > 0 &&
-      (title.endsWith(' timing')
-        ? timingTable(own, evaluate(api.checker, presets.symbol.valueDeclaration.initializer))
-        : optionsTable(own)),
-    ...[...shared].map(([home, names]) =>
-      sharedLine(
-        fields,
-        sections.find((other) => other.title === home),
-        names,
-      ),
-    ),
-  ];
+  const render = (section) => {
+    const { title, own, summary, also } = section;
+    return [
+      `### ${title}`,
+      summary,
+      own.length > 0 &&
+        (title.endsWith(' timing')
+          ? timingTable(own, evaluate(api.checker, presets.symbol.valueDeclaration.initializer))
+          : optionsTable(own)),
+      sharedText(section, sections),
+      also.size > 0 && `The same options apply to ${listOf([...also].map(code))}.`,
+    ];
+  };
+  const index = table(
+    ['area', 'main calls'],
+    Object.entries(INDEX).map(([area, titles]) => [area, titles.map(linkTo).join(', ')]),
+  );
   const body = api.entries.flatMap((entry) => {
     const own = sections.filter(({ path }) => path === entry.path);
     return own.length > 0
@@ -282,5 +321,6 @@ export function optionsPage(api) {
     }),
   );
   problems.push(...sections.flatMap((section) => checkRepeated(section, sections)));
-  return { page: [INTRO, ...body].filter(Boolean).join('\n\n'), problems };
+  const anchors = new Map(sections.flatMap(({ title, also }) => [title, ...also].map((call) => [call, anchor(title)])));
+  return { page: [INTRO, index, ...body].filter(Boolean).join('\n\n'), anchors, problems };
 }
