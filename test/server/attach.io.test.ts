@@ -197,13 +197,13 @@ test('a socket without a listener limit causes no warning', async () => {
   expect([await handshake(await listen(http)), emitWarning.mock.calls]).toEqual([101, []]);
 });
 
-test('a late refusal disconnects the visitor', async () => {
+test.each(['the socket argument', 'request.socket'])('a late refusal on %s disconnects the visitor', async (where) => {
   const { server, warnings } = await start();
   const http = createServer();
   server.attach(http);
   const visitor = new WebSocket(`ws://127.0.0.1:${await listen(http)}/gossip`);
   const [[request, socket]] = await Promise.all([once(http, 'upgrade'), once(visitor, 'open')]);
-  socket.write(response(401));
+  (where === 'request.socket' ? request.socket : socket).write(response(401));
   expect(request.socket.destroyed).toBe(true);
   await Promise.all([once(visitor, 'close'), once(socket, 'close')]);
   expect(warnings()).toEqual([expect.stringContaining('only option authorize can safely wait')]);

@@ -70,6 +70,26 @@ export function createStandIn(socket: Duplex, observer: Observer): Duplex {
   return standIn;
 }
 
+/**
+ * Returns a view of the real socket, which from now on is the only way to write to it. Whoever else still has the socket
+ * would write into the WebSocket's frames, and causes a call of `onForeignWrite` instead.
+ */
+export function reserveWrites(socket: Duplex, onForeignWrite: () => void): Duplex {
+  const write = socket.write.bind(socket);
+  socket.write = () => {
+    onForeignWrite();
+    return false;
+  };
+  return new Proxy(socket, {
+    get(_socket, key) {
+      if (key === 'write') return write;
+      const value = Reflect.get(socket, key);
+      return typeof value === 'function' && key !== 'constructor' ? value.bind(socket) : value;
+    },
+    set: (_socket, key, value) => Reflect.set(socket, key, value),
+  });
+}
+
 /** Bun's `ServerResponse` bypasses its socket if the request has a native handle, so this hides the handle. */
 export function withoutNativeHandle(request: IncomingMessage): IncomingMessage {
   const handle = Object.getOwnPropertySymbols(request).find(({ description }) => description === 'handle');

@@ -7,13 +7,14 @@ import type { Socket } from 'node:net';
 import { setImmediate } from 'node:timers';
 import { errorMessage } from '../../base/errors.js';
 import type { UpgradeListener } from '../http/server.node.js';
-import { createStandIn, withoutNativeHandle } from './stand-in-socket.node.js';
+import { createStandIn, reserveWrites, withoutNativeHandle } from './stand-in-socket.node.js';
 import type { Owner } from './upgrade-hooks.node.js';
 import type { Upgrader } from './upgrader.node.js';
 
 const FAILED = Buffer.from('HTTP/1.1 500 Internal Server Error\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
 /** A page still refuses the visitor, because it may be a login form. */
 const CATCH_ALL = ' (probably from a catch-all route that serves or proxies a page for every path)';
+const TOO_LATE = ', after it had connected; only option authorize can safely wait for a lookup';
 
 /**
  * Returns a listener that accepts a request unless one of `listeners()` refuses it, by an exception or by any status
@@ -70,7 +71,7 @@ export function acceptAfterListeners(
         warnOnce(
           `${who} ${how}`,
           `${who} refused a visitor at ${path} with ${how}${detail}` +
-            (isLate ? ', after it had connected; only option authorize can safely wait for a lookup' : '') +
+            (isLate ? TOO_LATE : '') +
             `; to exempt ${path}, make that listener or your framework's hooks skip this path, or respond with 404`,
         );
       };
@@ -93,12 +94,16 @@ export function acceptAfterListeners(
       call().catch((error) => refuse(FAILED, 'an exception', ` (${errorMessage(error)})`));
     }
 
+    const writtenLate = () => {
+      socket.destroy();
+      warnOnce('request.socket', `an upgrade listener refused a visitor at ${path} through request.socket${TOO_LATE}`);
+    };
     // Frameworks respond through promises, even if they wait for nothing.
     setImmediate(() => {
       isLate = true;
       // A listener can still reach the real socket, as `request.socket`.
       const isUntouched = socket.writable && (socket as Socket).bytesWritten === bytesWritten;
-      if (!refusedBy && isUntouched) return upgrader.accept(request, socket, head);
+      if (!refusedBy && isUntouched) return upgrader.accept(request, reserveWrites(socket, writtenLate), head);
       if (!refusedBy && !socket.errored) upgrader.intercepted();
       socket.end(() => socket.destroy());
     });

@@ -111,6 +111,13 @@ test.each([
     // The gateway's own timeout would send a close frame.
     expect(await new Promise((resolve) => late.on('close', resolve))).toBe(1006);
   }
+  if (host === 'ws') {
+    // Unlike a WebSocket client, this one does not close by itself when it reads an invalid frame.
+    const direct = httpRequest(`${origin}/gossip`, { headers: { ...HANDSHAKE, cookie: 'late-direct' } }).end();
+    const [, socket] = await once(direct, 'upgrade');
+    // 0x88 begins the close frame of the gateway's own timeout.
+    expect((await socket.setEncoding('latin1').toArray()).join('')).not.toMatch(/HTTP|\x88/);
+  }
   expect(await client.request(defineRequest('hello'), null)).toBe('gateway');
   expect(statuses).toEqual([]);
 

@@ -22,7 +22,7 @@ async function listen(server) {
 
 /** Whether the application's login refuses a visitor, at once or after a lookup. */
 async function isRefused(cookie) {
-  if (cookie === 'late') await sleep(100);
+  if (cookie?.startsWith('late')) await sleep(100);
   return cookie !== undefined;
 }
 
@@ -31,7 +31,10 @@ const HOSTS = {
     const server = createServer(echo);
     new (await import('ws')).WebSocketServer({ server }).on('connection', (socket) => socket.send('own'));
     server.on('upgrade', async (request, socket) => {
-      if (await isRefused(request.headers.cookie)) socket.end('HTTP/1.1 401 Unauthorized\r\n\r\n');
+      const { cookie } = request.headers;
+      if (!(await isRefused(cookie))) return;
+      if (cookie === 'late-direct') request.socket.write('HTTP/1.1 401 Unauthorized\r\n\r\n');
+      else socket.end('HTTP/1.1 401 Unauthorized\r\n\r\n');
     });
     return listen(server);
   },
