@@ -14,6 +14,7 @@ import '../../../../src/cluster/create-leaf.js';
 import '../../../../src/compressor/deflate.js';
 import '../../../../src/compressor/snappy.js';
 import '../../../../src/modules/admin/agent.js';
+import '../../../../src/modules/store/durable.js';
 import { REAL_TIMERS } from '../../../../src/base/frozen-timers.js';
 import { Timer } from './event-loop.js';
 import type { Host, Socket, World } from './host.js';
