@@ -501,3 +501,21 @@ scenario('three ready replicas survive the crash of the first', async (service, 
   crash(app, first);
   expect(await service.msUntil(() => leads.some((isLeader) => isLeader()))).toBeLessThan(10_000);
 });
+
+scenario('a new replica stays ready when a voter withdraws', async (service, app) => {
+  const elections = new Map<Replica, Awaited<ReturnType<typeof createElection>>>();
+  const options = { name: 'jobs', voters: { tag: TAG, expect: 1 } };
+  const elect = (one: Replica) => one.run(async () => elections.set(one, await createElection(one.cluster, options)));
+  const old = await service.established(2, 0);
+  await Promise.all(old.map(elect));
+  await app.sleep(15_000);
+  const fresh = service.start();
+  await service.msUntil(() => fresh.store);
+  await elect(fresh);
+  expect(await service.msUntil(() => fresh.isReady)).toBeLessThan(2000);
+  const follower = old.find((one) => !one.inspect(() => elections.get(one)?.isLeader())) as Replica;
+  // So the new replica hears first from the leader, which then votes alone.
+  app.world.network.link(follower.index, fresh.index, { delayMs: 3000 });
+  follower.spawn(async () => elections.get(follower)?.close());
+  for (let ms = 0; ms < 5000; ms += 10, await app.sleep(10)) expect(fresh.isReady).toBe(true);
+});
