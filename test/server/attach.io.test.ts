@@ -197,13 +197,17 @@ test('a socket without a listener limit causes no warning', async () => {
   expect([await handshake(await listen(http)), emitWarning.mock.calls]).toEqual([101, []]);
 });
 
-test.each(['the socket argument', 'request.socket'])('a late refusal on %s disconnects the visitor', async (where) => {
+test.each([
+  ['write', 'the socket argument'],
+  ['write', 'request.socket'],
+  ['end', 'request.socket'],
+] as const)('a late %s on %s disconnects the visitor', async (method, where) => {
   const { server, warnings } = await start();
   const http = createServer();
   server.attach(http);
   const visitor = new WebSocket(`ws://127.0.0.1:${await listen(http)}/gossip`);
   const [[request, socket]] = await Promise.all([once(http, 'upgrade'), once(visitor, 'open')]);
-  (where === 'request.socket' ? request.socket : socket).write(response(401));
+  (where === 'request.socket' ? request.socket : socket)[method](response(401));
   expect(request.socket.destroyed).toBe(true);
   await Promise.all([once(visitor, 'close'), once(socket, 'close')]);
   expect(warnings()).toEqual([expect.stringContaining('only option authorize can safely wait')]);

@@ -11,6 +11,7 @@ import type { Duplex } from 'node:stream';
 import { GossipError } from '../../base/errors.js';
 import { unref } from '../../base/unref.js';
 import type { UpgradeListener } from '../http/server.node.js';
+import { reserveWrites } from './stand-in-socket.node.js';
 import { acceptAfterListeners } from './upgrade-checks.node.js';
 import { hookUpgrades, type UpgradeRules } from './upgrade-hooks.node.js';
 import { isWebSocket, pathOf, type Upgrader } from './upgrader.node.js';
@@ -65,7 +66,11 @@ export function addRoute(
     const isHandled = () => !stream.writable || (stream as Socket).bytesWritten !== bytesWritten;
     if (match) {
       // Wait for the other listeners: `ws` throws if a connection is upgraded twice.
-      process.nextTick(() => (isHandled() ? upgrader.intercepted() : upgrader.accept(request, stream, head)));
+      process.nextTick(() => {
+        if (isHandled()) return upgrader.intercepted();
+        const mayBeRefused = isGateway && foreignListeners(server).length > 0;
+        upgrader.accept(request, mayBeRefused ? reserveWrites(stream, upgrader.intercepted) : stream, head);
+      });
     } else if (foreignListeners(server).length === 0) {
       upgrader.notFound(request, stream, head);
     } else {

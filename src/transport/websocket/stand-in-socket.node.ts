@@ -71,18 +71,28 @@ export function createStandIn(socket: Duplex, observer: Observer): Duplex {
 }
 
 /**
- * Returns a view of the real socket, which from now on is the only way to write to it. Whoever else still has the socket
- * would write into the WebSocket's frames, and causes a call of `onForeignWrite` instead.
+ * Returns a view of the real socket, which from now on is the only way to write to it. Anybody else would write into the
+ * WebSocket's frames, usually a refusal that a visitor could ignore. That destroys the socket, and calls `onRefused`.
  */
-export function reserveWrites(socket: Duplex, onForeignWrite: () => void): Duplex {
-  const write = socket.write.bind(socket);
+export function reserveWrites(socket: Duplex, onRefused: () => void): Duplex {
+  const own = { write: socket.write.bind(socket), end: socket.end.bind(socket) };
+  const refuse = () => {
+    socket.destroy();
+    onRefused();
+  };
   socket.write = () => {
-    onForeignWrite();
+    refuse();
     return false;
+  };
+  socket.end = (chunk?: unknown, ...rest: unknown[]) => {
+    // Without data, this is how Node.js and `ws` finish a connection.
+    if (!chunk || typeof chunk === 'function') return Reflect.apply(own.end, socket, [chunk, ...rest]);
+    refuse();
+    return socket;
   };
   return new Proxy(socket, {
     get(_socket, key) {
-      if (key === 'write') return write;
+      if (key === 'write' || key === 'end') return own[key];
       const value = Reflect.get(socket, key);
       return typeof value === 'function' && key !== 'constructor' ? value.bind(socket) : value;
     },

@@ -94,10 +94,8 @@ export function acceptAfterListeners(
       call().catch((error) => refuse(FAILED, 'an exception', ` (${errorMessage(error)})`));
     }
 
-    const writtenLate = () => {
-      socket.destroy();
+    const writtenLate = () =>
       warnOnce('request.socket', `an upgrade listener refused a visitor at ${path} through request.socket${TOO_LATE}`);
-    };
     // Frameworks respond through promises, even if they wait for nothing.
     setImmediate(() => {
       isLate = true;

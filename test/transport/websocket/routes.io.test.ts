@@ -8,8 +8,10 @@ import Client, { WebSocketServer } from 'ws';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
 import { createCluster } from '../../../src/cluster/create-cluster.js';
 import { createGateway, type GatewayOptions } from '../../../src/gateway/gateway.js';
+import { descriptorOf } from '../../../src/transport/direct-write.node.js';
 import { createMemoryNetwork } from '../../../src/transport/memory.js';
 import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
+import { reserveWrites } from '../../../src/transport/websocket/stand-in-socket.node.js';
 import { type WebSocketListenContext, webSocketTransport } from '../../../src/transport/websocket/websocket.js';
 import { after, outcome, rawClient, rawServer } from '../../support/io/websocket-peers.js';
 import { TRUSTING } from '../../support/trusting.js';
@@ -95,6 +97,24 @@ test('the newer listener of a path serves it until it closes', async () => {
   expect(server.listenerCount('upgrade')).toBe(0);
   expect((await listen(server, '/g', 'again')).reports).toEqual([]);
   expect(await greeting(server, '/g')).toBe('again');
+});
+
+test.each(['write', 'end'] as const)("a late %s of a foreign listener ends a gateway's connection", async (method) => {
+  const server = await startServer();
+  const { reports } = await listen(server, '/g', 'gateway', { tellsPages: true });
+  let socket!: Duplex;
+  server.on('upgrade', (_request, given) => (socket = given));
+  expect(await greeting(server, '/g')).toBe('gateway');
+  socket[method]('HTTP/1.1 401 Unauthorized\r\n\r\n');
+  expect([socket.destroyed, reports]).toEqual([true, ['refusedConnections']]);
+});
+
+test('a socket with reserved writes keeps its descriptor', async () => {
+  const server = await startServer();
+  requestUpgrade(server, '/');
+  const [, socket] = await once(server, 'upgrade');
+  expect(descriptorOf(reserveWrites(socket, () => {}))).toBe(descriptorOf(socket));
+  socket.destroy();
 });
 
 test('a gateway cannot share a path with a transport', async () => {
