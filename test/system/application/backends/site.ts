@@ -32,6 +32,8 @@ export class Site {
   readonly backend: SimulatedBackend;
   readonly setup: Setup;
   readonly #ready = new Set<Server>();
+  /** Those that were starting at the last probe. */
+  readonly #starting = new Set<Server>();
   /** When each replica was last seen starting after it had failed to reach the backend. */
   readonly #lateMs = new Map<Server, number>();
 
@@ -129,8 +131,14 @@ export class Site {
       if (health?.status === 'connecting' && health.reasons.some((one) => one.includes('cannot use the backend')))
         this.#lateMs.set(server, app.nowMs);
       // A store or hub that is still starting waits for each member that appears, also without a backend.
-      const mayWait = server.gateway && server.inspect(() => isStarting(server.cluster.shell));
+      const isNew = health && server.inspect(() => isStarting(server.cluster.shell));
+      const mayWait = server.gateway && isNew;
+      const wasNew = this.#starting.delete(server);
+      if (isNew) this.#starting.add(server);
       if (health?.ready && !mayWait) this.#ready.add(server);
+      // The wait for three voters begins when a third replica appears, or a sole voter founds the quorum.
+      else if (wasNew && health.reasons.some((one) => one.endsWith('until three replicas vote')))
+        this.#ready.delete(server);
       else if (this.#ready.has(server) && !health.ready)
         app.fail(`${server.name} is no longer ready: ${health.reasons.join('; ')}`);
     }
