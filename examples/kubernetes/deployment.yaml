@@ -56,6 +56,7 @@ spec:
             # The first start waits for this many replicas. It must not exceed the smallest number that you deploy.
             - name: ISOGOSSIP_REPLICAS
               value: "3"
+            # The example's service passes this as the option autoRecover; isogossip itself does not read it.
             # Safe, because the Service above lists a pod for as long as it runs.
             - name: AUTO_RECOVER
               value: "true"

@@ -66,6 +66,7 @@ spec:
               value: shop-0.shop-members:7946,shop-1.shop-members:7946,shop-2.shop-members:7946
             - name: ISOGOSSIP_REPLICAS
               value: "3"
+            # The example's service passes this as the option autoRecover; isogossip itself does not read it.
             # Safe, because the Service above lists a pod for as long as it runs.
             - name: AUTO_RECOVER
               value: "true"
