@@ -43,10 +43,11 @@ interface World {
 /**
  * Some members, the first of them gateways, and leaves that are attached to them in turn; all see each other.
  * @param gateways - how many of the members are gateways.
+ * @param ageMs - how long the members run before the leaves start.
  */
 export function world(
   seed: number,
-  { members = 4, gateways = 2, leaves = 1 }: { members?: number; gateways?: number; leaves?: number } = {},
+  { members = 4, gateways = 2, leaves = 1, ageMs = 0 } = {},
   options: SimulatedGatewayOptions = {},
 ): World {
   const sim = createSimulation({ seed, members });
@@ -54,6 +55,7 @@ export function world(
   for (const gateway of all) sim.gateway(gateway, options);
   sim.joinAll();
   until(sim, () => sim.converged(), 10_000);
+  if (ageMs > 0) sim.run(ageMs);
   const ids = Array.from({ length: leaves }, (_, i) =>
     sim.addLeaf({ gateways: [...all.slice(i % gateways), ...all.slice(0, i % gateways)] }),
   );
