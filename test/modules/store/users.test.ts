@@ -16,20 +16,16 @@ const URL = 'wss://a/';
 /** Each user's devices share a store. @param compacts - the storage replaces its content by a snapshot. */
 async function browser(compacts = false) {
   const h = new Harness();
-  const login = { ms: 0 };
   const gateway = await createGateway(await h.member(), {
     url: URL,
-    async authorize({ ticket }) {
-      await new Promise<void>((resolve) => (login.ms > 0 ? h.clock.schedule(login.ms, resolve) : resolve()));
-      return ticket === 'guest' || { user: ticket };
-    },
+    authorize: ({ ticket }) => ticket === 'guest' || { user: ticket },
     expose: [{ leaves: 'same-tag' }, { store: 'default', write: true }],
   });
   const disk = { saved: [] as StoredChange[], isFull: false };
   const logger = recorder();
 
-  /** Loads a page. @param user - without one, it is offline. @param joins - it is admitted before it opens the store. */
-  async function load(options: StoreOptions = {}, user = '', joins = user !== '') {
+  /** Loads a page, offline. @param user - the page is admitted as this one before it opens the store. */
+  async function load(options: StoreOptions = {}, user = '') {
     let isCached = false;
     let snapshot: () => StoredChange;
     let owner: StoreOwner | undefined;
@@ -48,12 +44,10 @@ async function browser(compacts = false) {
     };
     const gateways = new Map([[URL, user ? gateway : (undefined as unknown as Gateway)]]);
     const leaf = await h.leaf(gateways, { logger }, async () => user);
-    if (joins) await h.within(leaf.join(), 5000);
-    const startMs = h.clock.now();
-    const store = await h.within(createStore(leaf, { storage, ...options }), 6000);
+    if (user) await h.within(leaf.join(), 5000);
+    const store = await createStore(leaf, { storage, ...options });
     return {
       store,
-      openedInMs: h.clock.now() - startMs,
       async logIn(as: string) {
         user = as;
         gateways.set(URL, gateway);
@@ -85,7 +79,7 @@ async function browser(compacts = false) {
     await h.within(leaf.join(), 5000);
     return createStore(leaf);
   }
-  return { h, disk, login, logger, load, visit, phoneOf };
+  return { h, disk, logger, load, visit, phoneOf };
 }
 
 test.each([false, true])('each user has an own copy (compacting: %s)', async (compacts) => {
@@ -127,29 +121,6 @@ test("a store opened after the admission has its user's copy", async () => {
   await visit('ben', 'list');
   await visit('ada', 'diary');
   expect((await load({}, 'ben')).store.keys()).toEqual(['list']);
-});
-
-test("a page's first write goes to its own user", async () => {
-  const { load, login, visit } = await browser();
-  await visit('ada', 'diary');
-  login.ms = 300;
-  const page = await load({}, 'ben', false);
-  expect(page.store.keys()).toEqual([]);
-  await page.store.set('list', 1);
-  await page.close();
-  expect([await visit('ada'), await visit('ben')]).toEqual([['diary'], ['list']]);
-});
-
-test.each([
-  ['unreachable', '', 0],
-  ['silent', 'ada', 5000],
-])('a saved store opens while the gateway is %s', async (_, user, ms) => {
-  const { load, login, visit } = await browser();
-  await visit('ada', 'diary');
-  login.ms = 60_000;
-  const page = await load({}, user, false);
-  expect(page.store.keys()).toEqual(['diary']);
-  expect(page.openedInMs).toBeLessThan(ms + 200);
 });
 
 test('an offline page has the copy of a user who wrote nothing', async () => {

@@ -1,4 +1,5 @@
-/** The guide's IndexedDB recipe, for visitors with a wrong clock or a second tab. */
+/** The guide's IndexedDB recipe, for visitors with a wrong clock, a second tab or another login. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import type { Browser, Page } from 'playwright';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { blocksOf } from '../../support/io/docs.js';
@@ -13,7 +14,11 @@ const RECIPE = blocksOf('docs/guide/store.md')
   ?.code.replace(/^import .*$/gm, '');
 
 /** A server with a store, and a site whose pages all have one origin, whichever version they are. */
-async function deploy(browser: Browser, version: Version) {
+async function deploy(
+  browser: Browser,
+  version: Version,
+  authorize = async (): Promise<true | { user: string }> => true,
+) {
   const listen = () => version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
   const transport = version['./transport/websocket'].webSocketTransport({ listen: listen() });
   const cluster = await version['.'].createCluster({ transport });
@@ -23,7 +28,7 @@ async function deploy(browser: Browser, version: Version) {
   const gateway = await version['./gateway'].createGateway(cluster, {
     listen: listen(),
     origins: '*',
-    authorize: () => true,
+    authorize,
     expose,
   });
   const siteOf = async (of: Version) => {
@@ -47,6 +52,7 @@ async function deploy(browser: Browser, version: Version) {
     const url = isOnline ? gateway.url : site.url.replace('http', 'ws');
     await page.goto(`${site.url}?${new URLSearchParams({ errorMs: String(errorMs), gateway: url })}`);
     await expect.poll(() => page.evaluate(`'visitor' in globalThis`), SOON).toBe(true);
+    if (!isOnline) await page.evaluate(`Object.defineProperty(navigator, 'onLine', { value: false }).onLine`);
     return page.evaluate(`(async () => { ${RECIPE}\n globalThis.store = store; return saves; })()`);
   }
 
@@ -81,6 +87,17 @@ await describeReleases('a store in a page', (released) =>
       await expect.poll(() => [store.keys().sort(), store.counter('n').value], SOON).toEqual(all);
       expect(await page.evaluate(`[store.keys().sort(), store.counter('n').value]`)).toEqual(all);
       expect(await page.evaluate('cluster.health().reasons')).toEqual([]);
+    });
+
+    test("the next user's first write reaches the server", async () => {
+      let user = 'ada';
+      const { store, context, visit } = await deploy(browser, today, () => sleep(2000, { user }));
+      const page = await context.newPage();
+      await visit(page, 0);
+      await page.evaluate(`store.delete('draft', { acks: 1, timeoutMs: ${SOON.timeout} }).then(() => store.close())`);
+      user = 'ben';
+      await visit(page, 0);
+      await expect.poll(() => store.get('draft'), SOON).toBe('Dear Ben');
     });
 
     test('the first of two tabs saves for both', async () => {
