@@ -54,7 +54,7 @@ test('flushes large batches early, and before terminating', async () => {
   assert.deepEqual(other.writes, [7]);
 });
 
-test('messages of all lengths arrive as they were sent, in their order', async () => {
+test.each([0, 32])('messages of all lengths arrive in order, behind %i MiB', async (backlogMiB) => {
   const accepted: WebSocketLike[] = [];
   const listening = await webSocketListener({ bind: '127.0.0.1:0' })({
     limits: DEFAULT_LIMITS,
@@ -66,6 +66,7 @@ test('messages of all lengths arrive as they were sent, in their order', async (
   await Promise.all(clients.map((client) => once(client, 'open')));
   const lengths = [0, 1, 125, 126, 127, 255, 256, 16_384, 16_385, 65_535, 65_536, 3];
   const sent = lengths.map((length, i) => (i % 5 === 3 ? 'ä'.repeat(length) : new Uint8Array(length).fill(i)));
+  sent.unshift(...Array.from({ length: backlogMiB }, () => new Uint8Array(2 ** 20)));
   const heard = clients.map((client) => {
     const messages: (string | Uint8Array)[] = [];
     return new Promise<typeof messages>((resolve) => {

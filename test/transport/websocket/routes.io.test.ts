@@ -109,12 +109,14 @@ test.each(['write', 'end'] as const)("a late %s of a foreign listener ends a gat
   expect([socket.destroyed, reports]).toEqual([true, ['refusedConnections']]);
 });
 
-test('a socket with reserved writes keeps its descriptor', async () => {
+test('the view of a reserved socket works as the socket', async () => {
   const server = await startServer();
-  requestUpgrade(server, '/');
+  const { status } = requestUpgrade(server, '/');
   const [, socket] = await once(server, 'upgrade');
-  expect(descriptorOf(reserveWrites(socket, () => {}))).toBe(descriptorOf(socket));
-  socket.destroy();
+  const view = reserveWrites(socket, expect.unreachable);
+  expect(descriptorOf(view)).toBe(descriptorOf(socket));
+  view.end('HTTP/1.1 503 Service Unavailable\r\n\r\n');
+  expect(await status).toBe('503');
 });
 
 test('a gateway cannot share a path with a transport', async () => {
