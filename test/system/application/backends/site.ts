@@ -136,9 +136,8 @@ export class Site {
       const wasNew = this.#starting.delete(server);
       if (isNew) this.#starting.add(server);
       if (health?.ready && !mayWait) this.#ready.add(server);
-      // The wait for three voters begins when a third replica appears, or a sole voter founds the quorum.
-      else if (wasNew && health.reasons.some((one) => one.endsWith('until three replicas vote')))
-        this.#ready.delete(server);
+      // So do automatic voters. A rollout does not know that, and goes on as soon as the replica has been ready.
+      else if (wasNew && health.reasons.some((one) => /^(store|quorum) "/.test(one))) this.#ready.delete(server);
       else if (this.#ready.has(server) && !health.ready)
         app.fail(`${server.name} is no longer ready: ${health.reasons.join('; ')}`);
     }
