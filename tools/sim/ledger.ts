@@ -155,6 +155,12 @@ export class Ledger {
       this.#ends.push({ member, wasSilent, reporters: new Set() });
   }
 
+  /** A packet from before its end can make a server seem to return. It may then have accepted more, for all that `at` knows. */
+  revived(at: number, server: number): void {
+    for (const { member, reporters } of this.#ends)
+      if (member === server) for (const one of reporters) if (one.startsWith(`${at} `)) reporters.delete(one);
+  }
+
   /** Each process may report each silent end once. Leaves name no sender, and repeat it for each gateway. */
   #takesEnd(at: number, origin: number | undefined): boolean {
     const { core, life } = this.sim.at(at);

@@ -323,6 +323,7 @@ class Runner {
     if (at === about) this.#ledger.attachments.changed(at);
     if (kind !== 'state') return;
     if (previous === 'unknown') this.#ledger.learned(at, about);
+    if (previous === 'dead' && state === 'alive' && !this.#world.health.isUp(about)) this.#ledger.revived(at, about);
     this.#checker.changed(at, about, state);
     this.#meter.changed(event);
     if (at !== about) this.#note([at, about], `${at} sees ${about} ${state}, was ${previous}`);

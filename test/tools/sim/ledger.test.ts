@@ -62,6 +62,17 @@ test('the end of a server excuses one gap, if it was silent', () => {
   expect(found).toEqual(Array(3).fill('false-gap'));
 });
 
+test('a server that seems to return excuses one more gap', () => {
+  const { ledger, found, gap } = start();
+  ledger.ended(SERVER, () => true);
+  for (const at of [0, 1]) gap(at, SERVER);
+  ledger.revived(0, SERVER);
+  gap(0, SERVER);
+  expect(found).toEqual([]);
+  for (const at of [0, 1]) gap(at, SERVER);
+  expect(found).toEqual(['false-gap', 'false-gap']);
+});
+
 test('a leaf that lacks nothing only repeats gaps', () => {
   const { sim, ledger, found, send, gap } = start();
   send(1, SERVER);
