@@ -60,6 +60,19 @@ test('a head that comes late reaches all new servers', 3, (seed) => {
   expect(later.flatMap((at) => gaps(sim, at))).toEqual([]);
 });
 
+test('servers that start together all learn the latest head', 10, (seed) => {
+  const sim = joined(seed, 1);
+  for (const n of upTo(200)) {
+    sim.broadcast(0, n);
+    sim.run(50);
+  }
+  const later = upTo(12).map(() => sim.addMember());
+  for (const member of later) sim.join(member, 0);
+  sim.run(4000);
+  const headAt = (at: number) => [...(sim.at(at).core as Core).broadcasts.heads()].at(-1)?.messageId;
+  expect(later.filter((at) => headAt(at) !== headAt(0))).toEqual([]);
+});
+
 for (const when of ['before', 'after']) {
   test(`over 1,024 heads from ${when} the join cause no storm`, 1, (seed) => {
     const sim = joined(seed, 4);
