@@ -11,7 +11,9 @@ export class Membership implements Workload {
     cluster.on('state', (event) => {
       const other = app.memberOf(event.member.id);
       app.log(`${member.name}: ${other?.name} is ${event.member.state}`);
-      if (event.member.state === 'dead' && member.isHealthy && other?.isHealthy)
+      // A leaf adopts the list of its gateway, which may just have been cut off.
+      const source = app.memberOf(cluster.self.via ?? cluster.id) ?? member;
+      if (event.member.state === 'dead' && member.isHealthy && source.isHealthy && other?.isHealthy)
         app.fail(`${member.name} declared the healthy ${other.name} dead`);
     });
     member.repeat('membership', 1000, () => {
