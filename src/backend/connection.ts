@@ -49,7 +49,7 @@ interface Check {
   /** The end of that connection. */
   readonly ended: AbortSignal;
   readonly risk: Promise<SavingRisk | undefined>;
-  atMs: number;
+  readonly atMs: number;
 }
 
 export class BackendConnection implements Records, Logs {
@@ -75,6 +75,8 @@ export class BackendConnection implements Records, Logs {
   #connectAtMs = Number.NEGATIVE_INFINITY;
   #logged = { problem: '', atMs: 0 };
   #checked: Check | undefined;
+  /** The last store that asked was told of lossy settings. */
+  #wasLossy = false;
   /** The adapter's latest warning. */
   #warning: string | undefined;
   #isClosed = false;
@@ -194,15 +196,15 @@ export class BackendConnection implements Records, Logs {
   }
 
   async lossySettings(): Promise<string | undefined> {
+    // The caller may try again as soon as the settings are corrected.
+    if (this.#wasLossy) await this.use(async (database) => this.#checkSaving(database, 0));
     const check = this.#checked;
     const risk = await check?.risk;
     // A database that has gone away looks like one that hides its settings.
     if (!check || check.ended.aborted)
       throw new GossipError('ERR_UNREACHABLE', 'the connection to the backend has ended');
-    if (!risk?.isLossy) return undefined;
-    // The caller may try again as soon as the settings are corrected.
-    check.atMs = Number.NEGATIVE_INFINITY;
-    return risk.cause;
+    this.#wasLossy = risk?.isLossy === true;
+    return risk?.isLossy ? risk.cause : undefined;
   }
 
   /** Puts the timeout of one call on a step of the present connection. */
@@ -217,9 +219,9 @@ export class BackendConnection implements Records, Logs {
   }
 
   /** Asks once for each connection, and again while there is advice. */
-  #checkSaving(database: Database): void {
+  #checkSaving(database: Database, againMs = CHECK_AGAIN_MS): void {
     const atMs = this.clock.now();
-    if (this.#checked?.database === database && (!this.advice || atMs - this.#checked.atMs < CHECK_AGAIN_MS)) return;
+    if (this.#checked?.database === database && (!this.advice || atMs - this.#checked.atMs < againMs)) return;
     this.#checked = { database, atMs, ended: this.ended, risk: this.#advise(database, this.ended) };
   }
 

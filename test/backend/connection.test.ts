@@ -83,6 +83,8 @@ test('a lossy backend is refused until it is allowed or fixed', async () => {
   const member = await world.start();
   expect(await openStore(member, { name: 'allowed', allowLossyBackend: true })).toBe('open');
   expect(await openStore(member)).toMatch(REFUSAL);
+  // The open store polls meanwhile.
+  await pass(20_000);
   checkSaving.mockResolvedValue({ ...LOSSY, isLossy: false });
   expect(await openStore(member)).toBe('open');
 });
