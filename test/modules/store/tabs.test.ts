@@ -237,7 +237,8 @@ describe('a leaf that cannot sync', () => {
     leaf.on('change', () => shown.push(leaf.health().reasons.join().includes('cannot sync')));
     await store.set('drawing', 'x'.repeat(50_000));
     await h.clock.advance(3000);
-    expect(shown).toEqual([true]);
+    // The reason names the message's size, so a comparison can change it.
+    expect(new Set(shown)).toEqual(new Set([true]));
     await store.set('drawing', 'x');
     await h.until(() => shown.at(-1) === false, 40_000);
   });
