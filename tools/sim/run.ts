@@ -88,6 +88,8 @@ class Runner {
   readonly #bounds: Bounds;
   readonly #random: Random;
   readonly #happenings: Happening[] = [];
+  /** When anybody last saw a member become dead. */
+  readonly #deadMs = new Map<number, number>();
   readonly #heapBefore: number;
   /** When the cluster had formed. Step times are relative to this. */
   #startMs = 0;
@@ -155,7 +157,14 @@ class Runner {
 
   #ended(member: number, isSilent: boolean): void {
     const { nowMs } = this.#world.sim;
-    this.#ledger.ended(member, () => isSilent || this.#hadSilence(nowMs));
+    this.#ledger.ended(member, () => isSilent || this.#hadSilence(nowMs) || this.#restartedAtDeath(member));
+  }
+
+  /** A member that hears of a death dials the address. If the id is back before that is refused, it looks like a cut. */
+  #restartedAtDeath(member: number): boolean {
+    const { health, timing } = this.#world;
+    const deadMs = this.#deadMs.get(member) ?? Number.NEGATIVE_INFINITY;
+    return Math.abs(deadMs - health.upSinceMs(member)) < timing.probeTimeoutMs;
   }
 
   /** Whether a fault may have made a probe fail, since shortly before this time. */
@@ -323,6 +332,7 @@ class Runner {
     if (at === about) this.#ledger.attachments.changed(at);
     if (kind !== 'state') return;
     if (previous === 'unknown') this.#ledger.learned(at, about);
+    if (state === 'dead') this.#deadMs.set(about, this.#world.sim.nowMs);
     if (previous === 'dead' && state === 'alive' && !this.#world.health.isUp(about)) this.#ledger.revived(at, about);
     this.#checker.changed(at, about, state);
     this.#meter.changed(event);

@@ -492,6 +492,8 @@ describe('plans that once broke a rule', () => {
     [156453396, 'a proxy is the last fault to end'],
     [234934183, "a leaf's new table arrives late"],
     [73989692, 'both gateways of a leaf report themselves as dead'],
+    [153839972, 'a late refutation follows a reported end'],
+    [153840133, 'a killed member restarts as it is declared dead'],
   ])('soak %i: %s', (seed) => {
     expect(runPlan(randomPlan(seed)).violations).toEqual([]);
   });
