@@ -77,6 +77,8 @@ export class BackendConnection implements Records, Logs {
   #checked: Check | undefined;
   /** The last store that asked was told of lossy settings. */
   #wasLossy = false;
+  /** The running checks. Stores that retry together share one. */
+  #checks = 0;
   /** The adapter's latest warning. */
   #warning: string | undefined;
   #isClosed = false;
@@ -197,7 +199,7 @@ export class BackendConnection implements Records, Logs {
 
   async lossySettings(): Promise<string | undefined> {
     // The caller may try again as soon as the settings are corrected.
-    if (this.#wasLossy) await this.use(async (database) => this.#checkSaving(database, 0));
+    if (this.#wasLossy) await this.use(async (database) => this.#checkSaving(database, this.#checks ? undefined : 0));
     const check = this.#checked;
     const risk = await check?.risk;
     // A database that has gone away looks like one that hides its settings.
@@ -226,7 +228,8 @@ export class BackendConnection implements Records, Logs {
   }
 
   async #advise(database: Database, ended: AbortSignal): Promise<SavingRisk | undefined> {
-    const risk = await database.checkSaving?.(CALL_MS);
+    this.#checks++;
+    const risk = await Promise.resolve(database.checkSaving?.(CALL_MS)).finally(() => this.#checks--);
     if (ended.aborted) return undefined;
     const advice =
       risk && `the backend ${this.label} does not save every write, so durable stores can lose data: ${risk.cause}`;

@@ -89,6 +89,17 @@ test('a lossy backend is refused until it is allowed or fixed', async () => {
   expect(await openStore(member)).toBe('open');
 });
 
+test('stores that retry together share one check', async () => {
+  const checkSaving = reportRisk(LOSSY);
+  const member = await world.start();
+  await openStore(member);
+  expect(checkSaving).toHaveBeenCalledOnce();
+  checkSaving.mockImplementation(() => new Promise((resolve) => setTimeout(resolve, 200, LOSSY)));
+  for (const result of await Promise.all(['a', 'b', 'c'].map((name) => openStore(member, { name }))))
+    expect(result).toMatch(REFUSAL);
+  expect(checkSaving).toHaveBeenCalledTimes(2);
+});
+
 test('a lossy backend is refused when it first responds', async () => {
   reportRisk(LOSSY);
   world.backend.stop();
