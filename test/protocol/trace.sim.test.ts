@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 1057e3e15b65d424, told dc220b0e, counters 35f03471"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 1421a731c2efbcf5, told 2a8f46ab, counters 9862cfbb"`);
 });
 
 test('Go peers among members', () => {

@@ -53,6 +53,8 @@ interface PendingGraft extends MessageName {
   /** A peer no longer has it. */
   isRefused: boolean;
   readonly cachedForMs: number;
+  /** A peer that started after the message has refused it, so it may be on its way to us until then. */
+  awaitedUntilMs?: number;
   readonly sinceMs: number;
   /** When we last asked, and when we last saw that the message may still come. */
   requestedMs: number;
@@ -150,12 +152,13 @@ export class PendingGrafts {
     return pending ? [...pending.requested, ...pending.sources] : NOBODY;
   }
 
-  /** A peer no longer has a message. @returns whether we had asked it. */
-  refused({ origin, messageId }: MessageName, by: MemberId): boolean {
+  /** A peer does not have a message. @param awaitMs - it may still come for this long. @returns whether we had asked. */
+  refused({ origin, messageId }: MessageName, by: MemberId, awaitMs = 0): boolean {
     const pending = this.#pending.get(`${origin}${messageId}`);
     if (!pending?.requested.includes(by)) return false;
     pending.requested = pending.requested.filter((id) => id !== by);
     pending.isRefused = true;
+    if (awaitMs > 0) pending.awaitedUntilMs = this.context.nowMs + awaitMs;
     return true;
   }
 
@@ -236,7 +239,8 @@ export class PendingGrafts {
       const row = members.get(id);
       return row && isActive(row);
     });
-    const mayBeOffered = !isBlocking && nowMs < pending.sinceMs + pending.cachedForMs;
+    const mayBeOffered =
+      nowMs < (pending.awaitedUntilMs ?? 0) || (!isBlocking && nowMs < pending.sinceMs + pending.cachedForMs);
     if (!mayBeOffered && nowMs - pending.hopeMs >= (isAwaited ? AGE_MS : timeoutMs)) return false;
     // Our graft may have been lost, so repeat it.
     if (nowMs - pending.requestedMs >= (isFlowing ? BLOCKING_MS : RETRY_MS)) {

@@ -73,6 +73,49 @@ test('servers that start together all learn the latest head', 10, (seed) => {
   expect(later.filter((at) => headAt(at) !== headAt(0))).toEqual([]);
 });
 
+/** Twelve servers with a pruned tree. Three more start while a large broadcast is on its way. */
+function startDuringTransfer(seed: number, slowDown: (sim: Simulation) => void): Simulation {
+  const sim = joined(seed, 12);
+  for (const n of upTo(10)) {
+    sim.broadcast(0, `${n}`.padEnd(20_000));
+    sim.run(300);
+  }
+  sim.run(70_000);
+  slowDown(sim);
+  sim.broadcast(0, 'large'.padEnd(900_000));
+  for (const _ of upTo(3)) {
+    sim.run(100);
+    sim.join(sim.addMember(), 1);
+  }
+  sim.run(400);
+  return sim;
+}
+
+test('a new server does not end the wait for a broadcast', 10, (seed) => {
+  const sim = startDuringTransfer(seed, ({ network }) =>
+    network.change({ bandwidthBytesPerS: 1_250_000, delayMs: 20 }),
+  );
+  sim.broadcast(0, 'next');
+  sim.run(90_000);
+  for (const at of upTo(12, 1))
+    expect(
+      got(sim, at)
+        .slice(10)
+        .map((data) => String(data).trim()),
+    ).toEqual(['large', 'next']);
+  expect(upTo(12).flatMap((at) => gaps(sim, at))).toEqual([]);
+});
+
+test('new servers pass no heads on to older neighbors', 3, (seed) => {
+  const sim = joined(seed, 40);
+  for (const at of upTo(40)) sim.broadcast(at, at);
+  sim.run(70_000);
+  const newer = sim.addMember();
+  sim.join(newer, 0);
+  sim.run(4000);
+  expect(sim.stats(newer).ihavesSent ?? 0).toBeLessThan(20);
+});
+
 for (const when of ['before', 'after']) {
   test(`over 1,024 heads from ${when} the join cause no storm`, 1, (seed) => {
     const sim = joined(seed, 4);
