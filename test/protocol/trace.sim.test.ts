@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 1421a731c2efbcf5, told 2a8f46ab, counters 9862cfbb"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 0a5f8a122c69cb33, told 4a2be875, counters b0542643"`);
 });
 
 test('Go peers among members', () => {

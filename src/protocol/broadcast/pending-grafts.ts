@@ -53,8 +53,8 @@ interface PendingGraft extends MessageName {
   /** A peer no longer has it. */
   isRefused: boolean;
   readonly cachedForMs: number;
-  /** A peer that started after the message has refused it, so it may be on its way to us until then. */
-  awaitedUntilMs?: number;
+  /** A peer that never had it has refused it, so it may still be on its way. */
+  mayCome?: true;
   readonly sinceMs: number;
   /** When we last asked, and when we last saw that the message may still come. */
   requestedMs: number;
@@ -152,13 +152,13 @@ export class PendingGrafts {
     return pending ? [...pending.requested, ...pending.sources] : NOBODY;
   }
 
-  /** A peer does not have a message. @param awaitMs - it may still come for this long. @returns whether we had asked. */
-  refused({ origin, messageId }: MessageName, by: MemberId, awaitMs = 0): boolean {
+  /** A peer does not have a message. @param mayCome - others may still have it. @returns whether we had asked. */
+  refused({ origin, messageId }: MessageName, by: MemberId, mayCome = false): boolean {
     const pending = this.#pending.get(`${origin}${messageId}`);
     if (!pending?.requested.includes(by)) return false;
     pending.requested = pending.requested.filter((id) => id !== by);
     pending.isRefused = true;
-    if (awaitMs > 0) pending.awaitedUntilMs = this.context.nowMs + awaitMs;
+    if (mayCome) pending.mayCome = true;
     return true;
   }
 
@@ -232,15 +232,15 @@ export class PendingGrafts {
     const isBlocking = this.tree.blocks(origin);
     const hasNoSource = requested.length === 0 && pending.cachedForMs <= 0;
     // An unknown origin's record may still be in flight, and we need it to report a loss.
-    const isHopeless = pending.isRefused && (hasNoSource || isBlocking) && members.get(origin) !== undefined;
+    const isHopeless =
+      pending.isRefused && !pending.mayCome && (hasNoSource || isBlocking) && members.get(origin) !== undefined;
     const timeoutMs = isHopeless ? timing.probeTimeoutMs : isBlocking || pending.isRefused ? BLOCKING_MS : AGE_MS;
     // A live peer sends the message or refuses it, however congested its link is.
     const isAwaited = requested.some((id) => {
       const row = members.get(id);
       return row && isActive(row);
     });
-    const mayBeOffered =
-      nowMs < (pending.awaitedUntilMs ?? 0) || (!isBlocking && nowMs < pending.sinceMs + pending.cachedForMs);
+    const mayBeOffered = !isBlocking && nowMs < pending.sinceMs + pending.cachedForMs;
     if (!mayBeOffered && nowMs - pending.hopeMs >= (isAwaited ? AGE_MS : timeoutMs)) return false;
     // Our graft may have been lost, so repeat it.
     if (nowMs - pending.requestedMs >= (isFlowing ? BLOCKING_MS : RETRY_MS)) {

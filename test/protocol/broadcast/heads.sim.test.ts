@@ -106,6 +106,24 @@ test('a new server does not end the wait for a broadcast', 10, (seed) => {
   expect(upTo(12).flatMap((at) => gaps(sim, at))).toEqual([]);
 });
 
+test('a refutation does not prolong the wait for a lost broadcast', 3, (seed) => {
+  const sim = joined(seed, 8);
+  const away = upTo(8, 5);
+  sim.run(70_000);
+  sim.partition([upTo(5), away]);
+  sim.run(12_000);
+  // These overflow the cache.
+  for (const n of upTo(40)) {
+    sim.broadcast(0, `${n}`.padEnd(500_000));
+    sim.run(200);
+  }
+  sim.heal();
+  until(sim, () => sim.converged(), 60_000);
+  sim.broadcast(0, 'next');
+  sim.run(4000);
+  expect(away.map((at) => got(sim, at).at(-1) === 'next' && gaps(sim, at).includes(0))).toEqual([true, true, true]);
+});
+
 test('new servers pass no heads on to older neighbors', 3, (seed) => {
   const sim = joined(seed, 40);
   for (const at of upTo(40)) sim.broadcast(at, at);
