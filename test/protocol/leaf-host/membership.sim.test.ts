@@ -230,3 +230,36 @@ test('a joiner does not suspect a leaf listed before its gateway', 3, (seed) => 
   expect(sim.state(joiner, leaf)).toBe('alive');
   expect(seen(sim, leaf, joinedMs).filter((what) => what.endsWith('suspect'))).toEqual([]);
 });
+
+test('a leaf that its gateway forgets keeps its order', 3, (seed) => {
+  const { sim, leaves } = world(seed, { members: 12, gateways: 1, ageMs: 5000 });
+  const [leaf = 0] = leaves;
+  const servers = sim.running().filter((member) => member !== 0 && member !== leaf);
+  // The first broadcast is delayed on its way to the last server, and the second is not.
+  const last = servers.at(-1) as number;
+  const from = sim.deliveries.length;
+  sim.partition([[last], sim.running().filter((member) => member !== last)]);
+  sim.broadcast(leaf, 'first');
+  sim.run(20);
+  sim.forget(0, leaf);
+  sim.heal();
+  sim.run(20);
+  sim.broadcast(leaf, 'second');
+  sim.run(10_000);
+  const heard = sim.deliveries.slice(from);
+  for (const at of servers)
+    expect(heard.filter(({ to }) => to === at).map(({ data }) => data)).toEqual(['first', 'second']);
+});
+
+test('nobody waits for an old broadcast of a forgotten leaf', 3, (seed) => {
+  const { sim, leaves } = world(seed, { gateways: 1 });
+  const [leaf = 0] = leaves;
+  sim.broadcast(leaf, 'first');
+  sim.run(200_000);
+  for (const member of [0, 1, 2, 3]) sim.forget(member, leaf);
+  until(sim, () => sim.converged(), 60_000);
+  const from = sim.deliveries.length;
+  sim.broadcast(leaf, 'second');
+  sim.run(50);
+  expect(sim.deliveries.slice(from)).toHaveLength(4);
+});
