@@ -348,6 +348,7 @@ export class Simulation {
     this.at(member).input({ type: 'leave' });
   }
 
+  /** @param options - `tag`: only members with this tag get it. `reliable` defaults to false. `messageType` is the type's number. */
   broadcast(
     member: number,
     data: unknown,
@@ -369,6 +370,7 @@ export class Simulation {
     return core instanceof Core && core.tree.feeds.isFull;
   }
 
+  /** @param options - `reliable` defaults to true. `messageType` is the type's number. */
   send(member: number, to: number, data: unknown, options: { reliable?: boolean; messageType?: number } = {}): Outcome {
     const kinds = { reliable: 'flag', messageType: 'number' } as const;
     const { reliable = true, messageType = MESSAGE_TYPE } = readOptions(options, kinds);
@@ -376,6 +378,7 @@ export class Simulation {
     return this.at(member).call((ref) => ({ type: 'send', to: this.id(to), messageType, payload, reliable, ref }));
   }
 
+  /** @param options - `timeoutMs` defaults to 10,000. `messageType` is the type's number. */
   request(
     member: number,
     to: number,

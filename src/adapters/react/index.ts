@@ -411,7 +411,12 @@ export function usePresence<State = unknown>(
  * export const Count = () => <p>{useMembers().length} members</p>;
  * ```
  */
-export function useMembers({ state = 'alive' }: { state?: MemberState } = {}): readonly Member[] {
+export function useMembers({
+  state = 'alive',
+}: {
+  /** Only the members in this state. Default: `'alive'`. */
+  state?: MemberState;
+} = {}): readonly Member[] {
   const { client, cluster } = useProvided();
   if (client) throw new TypeError('a client sees no members; call usePresence, or pass a leaf to <GossipProvider>');
   const subscribe = useCallback((notify: () => void) => cluster?.on('change', notify) ?? nothing, [cluster]);
