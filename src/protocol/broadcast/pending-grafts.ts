@@ -53,8 +53,8 @@ interface PendingGraft extends MessageName {
   /** A peer no longer has it. */
   isRefused: boolean;
   readonly cachedForMs: number;
-  /** A peer that never had it has refused it, so it may still be on its way. */
-  mayCome?: true;
+  /** The latest peer to refuse it may never have had it, so it may still be on its way. */
+  mayCome?: boolean;
   readonly sinceMs: number;
   /** When we last asked, and when we last saw that the message may still come. */
   requestedMs: number;
@@ -158,7 +158,7 @@ export class PendingGrafts {
     if (!pending?.requested.includes(by)) return false;
     pending.requested = pending.requested.filter((id) => id !== by);
     pending.isRefused = true;
-    if (mayCome) pending.mayCome = true;
+    pending.mayCome = mayCome;
     return true;
   }
 

@@ -73,37 +73,49 @@ test('servers that start together all learn the latest head', 10, (seed) => {
   expect(later.filter((at) => headAt(at) !== headAt(0))).toEqual([]);
 });
 
-/** Twelve servers with a pruned tree. Three more start while a large broadcast is on its way. */
-function startDuringTransfer(seed: number, slowDown: (sim: Simulation) => void): Simulation {
+/**
+ * Twelve servers with a pruned tree. Three more start while a large broadcast is on its way, and a small one follows.
+ * @returns the old servers that do not get both, or report a gap.
+ */
+function startDuringTransfer(seed: number, { bytesPerS = 1_250_000, isLeaf = false, leaves = false } = {}): number[] {
   const sim = joined(seed, 12);
+  if (isLeaf) sim.gateway(0);
+  const sender = isLeaf ? sim.addLeaf({ gateways: [0] }) : 0;
   for (const n of upTo(10)) {
     sim.broadcast(0, `${n}`.padEnd(20_000));
     sim.run(300);
   }
   sim.run(70_000);
-  slowDown(sim);
-  sim.broadcast(0, 'large'.padEnd(900_000));
+  sim.network.change({ bandwidthBytesPerS: bytesPerS, delayMs: 20 });
+  sim.broadcast(sender, 'large'.padEnd(900_000));
+  if (isLeaf) until(sim, () => got(sim, 0).length > 0, 20_000);
   for (const _ of upTo(3)) {
     sim.run(100);
     sim.join(sim.addMember(), 1);
   }
   sim.run(400);
-  return sim;
+  sim.broadcast(sender, 'next');
+  sim.run(500);
+  if (leaves) sim.leave(sender);
+  sim.run(90_000);
+  const heard = (at: number) => got(sim, at).map((data) => String(data).trim());
+  return upTo(12, 1).filter((at) => heard(at).slice(10).join() !== 'large,next' || gaps(sim, at).length > 0);
 }
 
 test('a new server does not end the wait for a broadcast', 10, (seed) => {
-  const sim = startDuringTransfer(seed, ({ network }) =>
-    network.change({ bandwidthBytesPerS: 1_250_000, delayMs: 20 }),
-  );
-  sim.broadcast(0, 'next');
-  sim.run(90_000);
-  for (const at of upTo(12, 1))
-    expect(
-      got(sim, at)
-        .slice(10)
-        .map((data) => String(data).trim()),
-    ).toEqual(['large', 'next']);
-  expect(upTo(12).flatMap((at) => gaps(sim, at))).toEqual([]);
+  expect(startDuringTransfer(seed)).toEqual([]);
+});
+
+test('a broadcast on slow links outlasts a new server', 3, (seed) => {
+  expect(startDuringTransfer(seed, { bytesPerS: 250_000 })).toEqual([]);
+});
+
+test("a leaving sender's broadcast outlasts a new server", 4, (seed) => {
+  expect(startDuringTransfer(seed, { leaves: true })).toEqual([]);
+});
+
+test("a leaf's broadcast outlasts a new server", 14, (seed) => {
+  expect(startDuringTransfer(seed, { isLeaf: true })).toEqual([]);
 });
 
 test('a refutation does not prolong the wait for a lost broadcast', 3, (seed) => {
@@ -117,6 +129,8 @@ test('a refutation does not prolong the wait for a lost broadcast', 3, (seed) =>
     sim.broadcast(0, `${n}`.padEnd(500_000));
     sim.run(200);
   }
+  // With a refutation and new metadata, an old server's record looks like a new one's.
+  for (const at of upTo(8)) sim.setMetadata(at, { load: 1 });
   sim.heal();
   until(sim, () => sim.converged(), 60_000);
   sim.broadcast(0, 'next');
@@ -131,7 +145,7 @@ test('new servers pass no heads on to older neighbors', 3, (seed) => {
   const newer = sim.addMember();
   sim.join(newer, 0);
   sim.run(4000);
-  expect(sim.stats(newer).ihavesSent ?? 0).toBeLessThan(20);
+  expect(sim.stats(newer).ihavesSent ?? 0).toBe(0);
 });
 
 for (const when of ['before', 'after']) {
