@@ -22,7 +22,7 @@ export function largePayloads({ large, origins, taken }) {
     'Large requests and streams usually take longer with isogossip than with `fetch` or NATS. It copies a payload more often, because it cuts it into pieces between which other messages can pass. Its codec is also slower for many small objects than the native `JSON.parse`. If bulk transfers are your main load, send a URL and fetch the data over HTTP.',
     ownOrigin && `The figures of this section are of ${ownOrigin}.`,
     large && comparison(large.filter(({ peer }) => peer !== UNFLAGGED)),
-    'Node 24 counts new buffers against the limit of its old generation, and checks that limit when it allocates there, as it does for compiled code and for a `Map` that shrinks. A few megabytes of short-lived buffers can therefore start a full garbage collection. This flag raises that limit, and lets the process use more memory:',
+    'Node counts new buffers against the limit of its old generation, and checks that limit when it allocates there, as it does for compiled code and for a `Map` that shrinks. A few megabytes of short-lived buffers can therefore start a full garbage collection. This flag raises that limit, and lets the process use more memory:',
     `\`\`\`bash\nnode ${FLAG} server.js\n\`\`\``,
     large && 'The next table divides the time with the flag by the time without it. Neither has a key.',
     large && byHeap(large.filter(({ peer }) => peer === UNFLAGGED)),
