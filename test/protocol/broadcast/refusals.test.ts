@@ -85,7 +85,7 @@ test.each<[string, Case]>([
 
 test.each<[string, Partial<MemberRecord>]>([
   ['dead', { state: 'dead' }],
-  ['a Go peer', { dialect: 'go' }],
+  ['a Go peer', { dialect: 'v1' }],
   ['its own leaf', { via: idOf(SELF) }],
 ])('a member only waits if the sender is %s', (_name, sender) => {
   const { asked, waitedMs } = refuse({ sender });
