@@ -12,8 +12,8 @@ import type { WireEnv } from './env.js';
 export interface FrameMaker {
   readonly env: WireEnv;
   /**
-   * @param plain - on this transport (HTTP), v1 frames are not encrypted and native ones not compressed. Native frames
-   *   still use the cipher.
+   * @param plain - on this transport (HTTP), v1 frames are neither encrypted nor compressed. Native frames are
+   *   not affected.
    * @throws GossipError `ERR_CODEC`, `ERR_TOO_LARGE`: nothing was sent.
    */
   encode(packet: Packet, plain: boolean): MaybePromise<Uint8Array>;
