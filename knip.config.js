@@ -19,7 +19,7 @@ export default {
     'tools/{declarations,lint,release,smoke,wine/main}.mjs',
     'tools/complete-file.ts',
     'tools/sim/main.ts',
-    'test/system/runtime/{members-{bun,deno,workerd},gateway-workerd,client-{program,workerd},{abort,calls,cipher,context,proxy,request,server,test-cluster,udp}-program}.ts',
+    'test/system/runtime/{members-{bun,deno,workerd},gateway-workerd,client-{program,workerd},{abort,beside-ws,calls,cipher,context,proxy,request,server,test-cluster,udp}-program}.ts',
   ],
   project: [
     'src/**/*.ts',

@@ -1,10 +1,9 @@
-/**
- * Corrects the sockets that Bun's own `ws` accepts. In Bun 1.3, their `addEventListener` passes text as bytes, bytes
- * as a view, and no close event. Their `on` has all that is needed, in every version.
- */
+/** Adapts to the differences between `ws` and Bun's own version of it. */
 import type { EventEmitter } from 'node:events';
+import type { Duplex } from 'node:stream';
 import type { WebSocketLike } from './connection.js';
 
+const INTERNALS = Symbol.for('::bunternal::');
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 type Data = string | ArrayBuffer | Uint8Array;
@@ -17,7 +16,10 @@ function bytesOf(data: Data): unknown {
   return data instanceof Uint8Array ? new Uint8Array(data).buffer : data;
 }
 
-/** Replaces the socket's `addEventListener` with one that passes standard events. */
+/**
+ * Replaces the socket's `addEventListener` with one that passes standard events. In Bun 1.3, it passes text as bytes,
+ * bytes as a view, and no close event. The socket's `on` has all that is needed, in every version.
+ */
 export function withStandardEvents(socket: WebSocketLike & EventEmitter): WebSocketLike {
   const addEventListener: WebSocketLike['addEventListener'] = (type, listener) => {
     if (type === 'message')
@@ -27,4 +29,27 @@ export function withStandardEvents(socket: WebSocketLike & EventEmitter): WebSoc
     else socket.on(type, () => listener({ type }));
   };
   return Object.assign(socket, { addEventListener });
+}
+
+/**
+ * Lets Bun's `ws` refuse or close a stand-in for a socket. Before 1.4.1, it bypasses the stream and uses private
+ * objects. Without them it throws, which ends the process if that happens in a callback, as after `verifyClient`.
+ */
+export function addBunInternals(stream: Duplex): void {
+  const response = {
+    writeHead: (status: number) => stream.write(`HTTP/1.1 ${status} \r\nConnection: close\r\n\r\n`),
+    write() {},
+    end: () => stream.end(),
+  };
+  const upgrade = () => {
+    stream.destroy();
+    return false;
+  };
+  Object.defineProperty(stream, INTERNALS, {
+    // Only Bun's `ws` reads this. Any other listener needs the real server, and a socket without a response.
+    get() {
+      Object.assign(stream, { _httpMessage: response, server: { [INTERNALS]: { upgrade } } });
+      return response;
+    },
+  });
 }

@@ -1,6 +1,7 @@
 /** The socket that an application's `upgrade` listener gets for a request of ours. It cannot take the connection. */
 import type { IncomingMessage } from 'node:http';
 import { Duplex } from 'node:stream';
+import { addBunInternals } from './bun-ws.node.js';
 
 /** What the listener does with the socket. */
 interface Observer {
@@ -45,6 +46,7 @@ export function createStandIn(socket: Duplex, observer: Observer): Duplex {
   });
   stream.on('error', () => {}).once('finish', close);
   socket.once('close', close);
+  addBunInternals(stream);
 
   const isShared = (key: string | symbol) => typeof key === 'string' && !key.startsWith('_') && !(key in stream);
   const standIn = new Proxy(stream, {

@@ -4,7 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import { textOf } from '../../support/io/docs.js';
-import { after, bundleForProcess, startProcess } from './members-hosts.js';
+import { after, BUN, bundleForProcess, startProcess } from './members-hosts.js';
 import { HAS_OLD_VERSIONS, OLDEST_BUN, OLDEST_DENO, UNSUPPORTED_DENO } from './old-versions.js';
 
 describe.runIf(HAS_OLD_VERSIONS)('old versions', () => {
@@ -28,6 +28,14 @@ describe.runIf(HAS_OLD_VERSIONS)('old versions', () => {
     const url = `http://localhost:${(server.address() as AddressInfo).port}/`;
     const { line } = await startProcess(command, [...flags, await bundleForProcess('request-program'), url]);
     expect(line).toBe('ERR_UNREACHABLE');
+  });
+
+  test.each([
+    ['the oldest Bun', OLDEST_BUN],
+    ['the latest Bun', BUN],
+  ])('a gateway works beside a ws server on %s', { timeout: 90_000 }, async (_name, [command = '']) => {
+    const { line } = await startProcess(command, [await bundleForProcess('beside-ws-program')]);
+    expect(line).toBe('served,refused,served');
   });
 
   test('no member starts where node:crypto accepts modified packets', async () => {
