@@ -35,7 +35,11 @@ export function withStandardEvents(socket: WebSocketLike & EventEmitter): WebSoc
  * Lets Bun's `ws` refuse or close a stand-in for a socket. Before 1.4.1, it bypasses the stream and uses private
  * objects. Without them it throws, which ends the process if that happens in a callback, as after `verifyClient`.
  */
-export function addBunInternals(stream: Duplex): void {
+export function addBunInternals(
+  stream: Duplex & { _httpMessage?: object },
+  socket: Duplex & { server?: object },
+): void {
+  if (!(INTERNALS in socket && socket.server)) return;
   const response = {
     writeHead: (status: number) => stream.write(`HTTP/1.1 ${status} \r\nConnection: close\r\n\r\n`),
     write() {},
@@ -45,10 +49,11 @@ export function addBunInternals(stream: Duplex): void {
     stream.destroy();
     return false;
   };
+  Object.assign(stream, { server: Object.create(socket.server, { [INTERNALS]: { value: { upgrade } } }) });
   Object.defineProperty(stream, INTERNALS, {
-    // Only Bun's `ws` reads this. Any other listener needs the real server, and a socket without a response.
+    // Only Bun's `ws` reads this. A framework needs a socket without a response, to assign its own.
     get() {
-      Object.assign(stream, { _httpMessage: response, server: { [INTERNALS]: { upgrade } } });
+      stream._httpMessage ??= response;
       return response;
     },
   });

@@ -1,5 +1,5 @@
 /** The socket that an application's `upgrade` listener gets for a request of ours. It cannot take the connection. */
-import type { IncomingMessage } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Duplex } from 'node:stream';
 import { addBunInternals } from './bun-ws.node.js';
 
@@ -46,7 +46,21 @@ export function createStandIn(socket: Duplex, observer: Observer): Duplex {
   });
   stream.on('error', () => {}).once('finish', close);
   socket.once('close', close);
-  addBunInternals(stream);
+  addBunInternals(stream, socket);
+
+  // Bun 1.3 and Deno 2.5 write no status for a response that a framework such as Fastify assigns to the socket.
+  const watch = (response: ServerResponse) => {
+    const { end } = response;
+    const report = () => {
+      if (status) return;
+      status = response.statusCode;
+      observer.responded(status, Buffer.from(`HTTP/1.1 ${status} \r\nConnection: close\r\n\r\n`));
+    };
+    response.end = (...values: unknown[]) => {
+      if (!stream.destroyed) process.nextTick(report);
+      return Reflect.apply(end, response, values);
+    };
+  };
 
   const isShared = (key: string | symbol) => typeof key === 'string' && !key.startsWith('_') && !(key in stream);
   const standIn = new Proxy(stream, {
@@ -55,7 +69,10 @@ export function createStandIn(socket: Duplex, observer: Observer): Duplex {
       const value = Reflect.get(socket, key);
       return typeof value === 'function' ? value.bind(socket) : value;
     },
-    set: (_stream, key, value) => Reflect.set(isShared(key) ? socket : stream, key, value),
+    set(_stream, key, value) {
+      if (key === '_httpMessage' && value) watch(value);
+      return Reflect.set(isShared(key) ? socket : stream, key, value);
+    },
   });
   const unchanged = () => standIn;
   Object.assign(stream, {

@@ -1,35 +1,54 @@
-/** Runs a gateway beside a `ws` server with a slow login check, and prints what happens to three visitors. */
+/** Runs a gateway beside the application's own `upgrade` listeners, and prints what happens to a visitor of each. */
 import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { createServer, type Server, ServerResponse } from 'node:http';
+import type { AddressInfo, Socket } from 'node:net';
 import process from 'node:process';
-import { type ServerOptions, WebSocketServer } from 'ws';
+import { WebSocketServer } from 'ws';
 import { connect, defineRequest } from '../../../src/client/index.js';
 import { startServer } from '../../../src/server/server.node.js';
+
+type Check = (done: (isAllowed: boolean) => void) => void;
+type Application = (http: Server, check: Check) => void;
+
+// Bun goes on after an uncaught exception while a top-level `await` is pending.
+process.on('uncaughtException', (error) => {
+  console.error(error);
+  process.exit(1);
+});
 
 const hello = defineRequest<null, string>('hello');
 const server = await startServer({ env: {}, logger: {}, authorize: () => true, expose: [hello] });
 server.cluster.handle(hello, () => 'served');
 
-async function listen(options: ServerOptions): Promise<string> {
+const ws =
+  (path?: string): Application =>
+  (http, check) =>
+    new WebSocketServer({ server: http, path, verifyClient: (_info, done) => check(done) });
+
+/** Gives the socket a response, as Fastify does for its hooks. */
+const framework: Application = (http, check) => {
+  const own = new WebSocketServer({ noServer: true });
+  http.on('upgrade', (request, socket, head) => {
+    const response = new ServerResponse(request);
+    response.assignSocket(socket as Socket);
+    check((isAllowed) => {
+      if (isAllowed) own.handleUpgrade(request, socket, head, () => {});
+      else response.writeHead(401).end('log in');
+    });
+  });
+};
+
+/** The login check gives its verdict once the visitor is connected. @returns the result of its next request. */
+async function visit(application: Application, isAllowed: boolean): Promise<string> {
+  let decide: ((isAllowed: boolean) => void) | undefined;
   const http = createServer();
   server.attach(http);
-  new WebSocketServer({ server: http, ...options });
-  await once(http.listen(0, '127.0.0.1'), 'listening');
-  return `ws://127.0.0.1:${(http.address() as AddressInfo).port}/gossip`;
-}
-
-/** The check gives its verdict once the visitor is connected. @returns the result of the visitor's next request. */
-async function visit(isAllowed: boolean, path?: string): Promise<string> {
-  let decide: ((isAllowed: boolean) => void) | undefined;
-  const gateways = await listen({
-    path,
-    verifyClient(_info, done) {
-      if (decide) done(isAllowed);
-      else decide = done;
-    },
+  application(http, (done) => {
+    if (decide) done(isAllowed);
+    else decide = done;
   });
-  const client = connect({ gateways, logger: {} });
+  await once(http.listen(0, '127.0.0.1'), 'listening');
+  const client = connect({ gateways: `ws://127.0.0.1:${(http.address() as AddressInfo).port}/gossip`, logger: {} });
   await client.whenReady();
   decide?.(isAllowed);
   const result = await client.request(hello, null, { timeoutMs: isAllowed ? 30_000 : 1000 }).catch(() => 'refused');
@@ -37,5 +56,10 @@ async function visit(isAllowed: boolean, path?: string): Promise<string> {
   return result;
 }
 
-console.log([await visit(true), await visit(false), await visit(true, '/own')].join());
+const results = {
+  ws: [await visit(ws(), true), await visit(ws(), false)],
+  otherPath: await visit(ws('/own'), true),
+  framework: [await visit(framework, true), await visit(framework, false)],
+};
+console.log(JSON.stringify(results));
 process.exit();

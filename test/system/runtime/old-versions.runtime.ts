@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import { textOf } from '../../support/io/docs.js';
 import { after, BUN, bundleForProcess, startProcess } from './members-hosts.js';
-import { HAS_OLD_VERSIONS, OLDEST_BUN, OLDEST_DENO, UNSUPPORTED_DENO } from './old-versions.js';
+import { BUN_1_3, HAS_OLD_VERSIONS, OLDEST_BUN, OLDEST_DENO, UNSUPPORTED_DENO } from './old-versions.js';
 
 describe.runIf(HAS_OLD_VERSIONS)('old versions', () => {
   test.each([
@@ -31,11 +31,14 @@ describe.runIf(HAS_OLD_VERSIONS)('old versions', () => {
   });
 
   test.each([
+    ['the oldest Deno', OLDEST_DENO],
     ['the oldest Bun', OLDEST_BUN],
+    ['Bun 1.3', BUN_1_3],
     ['the latest Bun', BUN],
-  ])('a gateway works beside a ws server on %s', { timeout: 90_000 }, async (_name, [command = '']) => {
-    const { line } = await startProcess(command, [await bundleForProcess('beside-ws-program')]);
-    expect(line).toBe('served,refused,served');
+  ])('upgrade listeners can refuse visitors on %s', { timeout: 90_000 }, async (_name, [command = '', ...flags]) => {
+    const { line } = await startProcess(command, [...flags, await bundleForProcess('beside-ws-program')]);
+    const verdicts = ['served', 'refused'];
+    expect(JSON.parse(line)).toEqual({ ws: verdicts, otherPath: 'served', framework: verdicts });
   });
 
   test('no member starts where node:crypto accepts modified packets', async () => {
