@@ -56,10 +56,15 @@ export function createStandIn(socket: Duplex, observer: Observer): Duplex {
       status = response.statusCode;
       observer.responded(status, Buffer.from(`HTTP/1.1 ${status} \r\nConnection: close\r\n\r\n`));
     };
+    const reportSoon = () => {
+      if (!stream.destroyed && Reflect.get(stream, '_httpMessage') === response) process.nextTick(report);
+    };
     response.end = (...values: unknown[]) => {
-      if (!stream.destroyed) process.nextTick(report);
+      reportSoon();
       return Reflect.apply(end, response, values);
     };
+    // Bun 1.2 never drains such a response, so a stream that is piped to it never ends it.
+    response.once('pipe', () => response.writableNeedDrain && reportSoon());
   };
 
   const isShared = (key: string | symbol) => typeof key === 'string' && !key.startsWith('_') && !(key in stream);

@@ -32,18 +32,31 @@ export function hookUpgrades(server: Hooked, rules: UpgradeRules): void {
   server[HOOKED] = true;
   /** The request between its headers and its event. */
   let parsed: IncomingMessage | undefined;
+  /** Whether an owner is showing its request to the application's listeners. */
+  let isOwned = false;
 
   const emit = server.emit.bind(server) as (event: string, ...values: unknown[]) => boolean;
   server.emit = (event: string, ...values: unknown[]) => {
     parsed = undefined;
     const owner = event === 'upgrade' && rules.ownerOf(values[0] as IncomingMessage);
     if (!owner) return emit(event, ...values);
-    owner(...(values as Parameters<UpgradeListener>));
+    isOwned = true;
+    try {
+      owner(...(values as Parameters<UpgradeListener>));
+    } finally {
+      isOwned = false;
+    }
     return true;
   };
 
   const { shouldUpgradeCallback } = server;
-  // Older versions of Bun and Deno do not show a request before they decide, so our listeners must stay visible.
+  const listenerCount = server.listenerCount.bind(server);
+  server.listenerCount = (event: string, listener?: () => void) => {
+    // Older versions of Bun and Deno do not show a request before they decide, so our listeners must be visible until then.
+    const mayHide = event === 'upgrade' && !listener && (shouldUpgradeCallback || isOwned);
+    return listenerCount(event, listener) - (mayHide ? rules.hidden(parsed) : 0);
+  };
+
   if (!shouldUpgradeCallback) return;
   server.shouldUpgradeCallback = (request) => {
     parsed = request;
@@ -52,8 +65,4 @@ export function hookUpgrades(server: Hooked, rules: UpgradeRules): void {
     owner?.checkCallback?.(shouldUpgrade);
     return owner !== undefined || shouldUpgrade();
   };
-
-  const listenerCount = server.listenerCount.bind(server);
-  server.listenerCount = (event: string, listener?: () => void) =>
-    listenerCount(event, listener) - (event === 'upgrade' && !listener ? rules.hidden(parsed) : 0);
 }

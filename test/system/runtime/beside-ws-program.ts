@@ -3,6 +3,8 @@ import { once } from 'node:events';
 import { createServer, type Server, ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import process from 'node:process';
+import { Readable } from 'node:stream';
+import { setImmediate } from 'node:timers/promises';
 import { WebSocketServer } from 'ws';
 import { connect, defineRequest } from '../../../src/client/index.js';
 import { startServer } from '../../../src/server/server.node.js';
@@ -25,18 +27,28 @@ const ws =
   (http, check) =>
     new WebSocketServer({ server: http, path, verifyClient: (_info, done) => check(done) });
 
-/** Gives the socket a response, as Fastify does for its hooks. */
-const framework: Application = (http, check) => {
-  const own = new WebSocketServer({ noServer: true });
-  http.on('upgrade', (request, socket, head) => {
-    const response = new ServerResponse(request);
-    response.assignSocket(socket as Socket);
-    check((isAllowed) => {
-      if (isAllowed) own.handleUpgrade(request, socket, head, () => {});
-      else response.writeHead(401).end('log in');
+/** Gives the socket a response, as Fastify does for its hooks. Its proxy does so only if it has the only listener. */
+const framework =
+  (respond: (response: ServerResponse, socket: Socket) => void): Application =>
+  (http, check) => {
+    const own = new WebSocketServer({ noServer: true });
+    http.on('upgrade', (request, socket, head) => {
+      if (http.listenerCount('upgrade') > 1) return;
+      const response = new ServerResponse(request);
+      response.assignSocket(socket as Socket);
+      check((isAllowed) => {
+        if (isAllowed) own.handleUpgrade(request, socket, head, () => {});
+        else respond(response, socket as Socket);
+      });
     });
-  });
-};
+  };
+
+const ends = framework((response) => response.writeHead(401).end('log in'));
+const pipes = framework((response) => Readable.from(['log in']).pipe(response.writeHead(401)));
+const detaches = framework((response, socket) => {
+  response.detachSocket(socket);
+  response.end();
+});
 
 /** The login check gives its verdict once the visitor is connected. @returns the result of its next request. */
 async function visit(application: Application, isAllowed: boolean): Promise<string> {
@@ -51,7 +63,8 @@ async function visit(application: Application, isAllowed: boolean): Promise<stri
   const client = connect({ gateways: `ws://127.0.0.1:${(http.address() as AddressInfo).port}/gossip`, logger: {} });
   await client.whenReady();
   decide?.(isAllowed);
-  const result = await client.request(hello, null, { timeoutMs: isAllowed ? 30_000 : 1000 }).catch(() => 'refused');
+  await setImmediate();
+  const result = await client.request(hello, null, { timeoutMs: 3000 }).catch(() => 'refused');
   client.close();
   return result;
 }
@@ -59,7 +72,9 @@ async function visit(application: Application, isAllowed: boolean): Promise<stri
 const results = {
   ws: [await visit(ws(), true), await visit(ws(), false)],
   otherPath: await visit(ws('/own'), true),
-  framework: [await visit(framework, true), await visit(framework, false)],
+  ends: [await visit(ends, true), await visit(ends, false)],
+  pipes: await visit(pipes, false),
+  detaches: await visit(detaches, false),
 };
 console.log(JSON.stringify(results));
 process.exit();

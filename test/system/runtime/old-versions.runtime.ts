@@ -35,10 +35,17 @@ describe.runIf(HAS_OLD_VERSIONS)('old versions', () => {
     ['the oldest Bun', OLDEST_BUN],
     ['Bun 1.3', BUN_1_3],
     ['the latest Bun', BUN],
+    ['Node', [process.execPath]],
   ])('upgrade listeners can refuse visitors on %s', { timeout: 90_000 }, async (_name, [command = '', ...flags]) => {
     const { line } = await startProcess(command, [...flags, await bundleForProcess('beside-ws-program')]);
     const verdicts = ['served', 'refused'];
-    expect(JSON.parse(line)).toEqual({ ws: verdicts, otherPath: 'served', framework: verdicts });
+    expect(JSON.parse(line)).toEqual({
+      ws: verdicts,
+      otherPath: 'served',
+      ends: verdicts,
+      pipes: 'refused',
+      detaches: 'served',
+    });
   });
 
   test('no member starts where node:crypto accepts modified packets', async () => {
