@@ -64,7 +64,9 @@ export function createStandIn(socket: Duplex, observer: Observer): Duplex {
       return Reflect.apply(end, response, values);
     };
     // Bun 1.2 never drains such a response, so a stream that is piped to it never ends it.
-    response.once('pipe', () => response.writableNeedDrain && reportSoon());
+    response.once('pipe', (source) => response.writableNeedDrain && source.once('readable', reportSoon));
+    // Deno 2.5 calls this private function if the socket has closed, but sets it only in its own responses.
+    if ('_resolve' in response && typeof response._resolve !== 'function') response._resolve = () => {};
   };
 
   const isShared = (key: string | symbol) => typeof key === 'string' && !key.startsWith('_') && !(key in stream);

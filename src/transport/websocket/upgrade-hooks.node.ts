@@ -32,29 +32,24 @@ export function hookUpgrades(server: Hooked, rules: UpgradeRules): void {
   server[HOOKED] = true;
   /** The request between its headers and its event. */
   let parsed: IncomingMessage | undefined;
-  /** Whether an owner is showing its request to the application's listeners. */
-  let isOwned = false;
 
   const emit = server.emit.bind(server) as (event: string, ...values: unknown[]) => boolean;
   server.emit = (event: string, ...values: unknown[]) => {
     parsed = undefined;
     const owner = event === 'upgrade' && rules.ownerOf(values[0] as IncomingMessage);
     if (!owner) return emit(event, ...values);
-    isOwned = true;
-    try {
-      owner(...(values as Parameters<UpgradeListener>));
-    } finally {
-      isOwned = false;
-    }
+    owner(...(values as Parameters<UpgradeListener>));
     return true;
   };
 
   const { shouldUpgradeCallback } = server;
   const listenerCount = server.listenerCount.bind(server);
   server.listenerCount = (event: string, listener?: () => void) => {
-    // Older versions of Bun and Deno do not show a request before they decide, so our listeners must be visible until then.
-    const mayHide = event === 'upgrade' && !listener && (shouldUpgradeCallback || isOwned);
-    return listenerCount(event, listener) - (mayHide ? rules.hidden(parsed) : 0);
+    const count = listenerCount(event, listener);
+    if (event !== 'upgrade' || listener) return count;
+    const shown = count - rules.hidden(parsed);
+    // Older versions of Bun and Deno do not show a request before they decide, so they must see a listener.
+    return shouldUpgradeCallback || shown > 0 ? shown : count;
   };
 
   if (!shouldUpgradeCallback) return;

@@ -1,5 +1,6 @@
 /** Runs a gateway beside the application's own `upgrade` listeners, and prints what happens to a visitor of each. */
 import { once } from 'node:events';
+import { createReadStream } from 'node:fs';
 import { createServer, type Server, ServerResponse } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import process from 'node:process';
@@ -27,24 +28,31 @@ const ws =
   (http, check) =>
     new WebSocketServer({ server: http, path, verifyClient: (_info, done) => check(done) });
 
-/** Gives the socket a response, as Fastify does for its hooks. Its proxy does so only if it has the only listener. */
+/** Gives the socket a response, as Fastify does for its hooks. Its proxy and Hono respond only as the only listener. */
 const framework =
   (respond: (response: ServerResponse, socket: Socket) => void): Application =>
   (http, check) => {
     const own = new WebSocketServer({ noServer: true });
     http.on('upgrade', (request, socket, head) => {
-      if (http.listenerCount('upgrade') > 1) return;
       const response = new ServerResponse(request);
       response.assignSocket(socket as Socket);
       check((isAllowed) => {
         if (isAllowed) own.handleUpgrade(request, socket, head, () => {});
-        else respond(response, socket as Socket);
+        else if (http.listenerCount('upgrade') === 1) respond(response, socket as Socket);
       });
     });
   };
 
 const ends = framework((response) => response.writeHead(401).end('log in'));
 const pipes = framework((response) => Readable.from(['log in']).pipe(response.writeHead(401)));
+const missesFile = framework((response) => {
+  const file = createReadStream('no-such-file').on('error', () => response.writeHead(404).end());
+  file.pipe(response);
+});
+const writesLate = framework((response, socket) => {
+  socket.destroy();
+  response.write('page');
+});
 const detaches = framework((response, socket) => {
   response.detachSocket(socket);
   response.end();
@@ -70,10 +78,13 @@ async function visit(application: Application, isAllowed: boolean): Promise<stri
 }
 
 const results = {
+  alone: await visit(() => {}, true),
   ws: [await visit(ws(), true), await visit(ws(), false)],
   otherPath: await visit(ws('/own'), true),
   ends: [await visit(ends, true), await visit(ends, false)],
   pipes: await visit(pipes, false),
+  missesFile: await visit(missesFile, false),
+  writesLate: await visit(writesLate, false),
   detaches: await visit(detaches, false),
 };
 console.log(JSON.stringify(results));

@@ -40,10 +40,13 @@ describe.runIf(HAS_OLD_VERSIONS)('old versions', () => {
     const { line } = await startProcess(command, [...flags, await bundleForProcess('beside-ws-program')]);
     const verdicts = ['served', 'refused'];
     expect(JSON.parse(line)).toEqual({
+      alone: 'served',
       ws: verdicts,
       otherPath: 'served',
       ends: verdicts,
       pipes: 'refused',
+      missesFile: 'served',
+      writesLate: 'served',
       detaches: 'served',
     });
   });
