@@ -55,7 +55,7 @@ export class Ledger {
   /** The broadcasts that a leaf may drop because it has forgotten their sender, as ranges of message numbers. */
   readonly #forgotten: { leaf: number; sender: number; after: number; until: number }[] = [];
   /** The server processes that have ended, and who has reported each. */
-  readonly #ends: { member: number; wasSilent: () => boolean; reporters: Set<string> }[] = [];
+  readonly #ends: { member: number; wasSilent: (to: number) => boolean; reporters: Set<string> }[] = [];
   #lastSent = 0;
   #members: readonly number[] = [];
 
@@ -149,8 +149,8 @@ export class Ledger {
     if (this.sim.at(member).core instanceof Core) this.#left.set(`${member} ${life}`, hasWarned);
   }
 
-  /** A server's process has ended. @param wasSilent - whether a fault may have hidden that from another, so far. */
-  ended(member: number, wasSilent: () => boolean): void {
+  /** A server's process has ended. @param wasSilent - whether a fault may have hidden that from a server, so far. */
+  ended(member: number, wasSilent: (to: number) => boolean): void {
     if (member < V1_FROM && this.sim.at(member).core instanceof Core)
       this.#ends.push({ member, wasSilent, reporters: new Set() });
   }
@@ -168,7 +168,8 @@ export class Ledger {
     if (origin !== undefined && !(core instanceof Core)) return false;
     const reporter = `${at} ${life} ${gateway?.gateway} ${gateway?.life}`;
     const end = this.#ends.find(
-      ({ member, wasSilent, reporters }) => member === (origin ?? member) && !reporters.has(reporter) && wasSilent(),
+      ({ member, wasSilent, reporters }) =>
+        member === (origin ?? member) && !reporters.has(reporter) && wasSilent(gateway?.gateway ?? at),
     );
     end?.reporters.add(reporter);
     return end !== undefined;

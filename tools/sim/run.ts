@@ -157,7 +157,17 @@ class Runner {
 
   #ended(member: number, isSilent: boolean): void {
     const { nowMs } = this.#world.sim;
-    this.#ledger.ended(member, () => isSilent || this.#hadSilence(nowMs) || this.#restartedAtDeath(member));
+    const wasSilent = () => isSilent || this.#hadSilence(nowMs) || this.#restartedAtDeath(member);
+    this.#ledger.ended(member, (to) => wasSilent() || this.#hadForgotten(to, member, nowMs));
+  }
+
+  /** A running server that was forgotten is met again, as after a cut. It may end before it has named its broadcasts. */
+  #hadForgotten(at: number, server: number, endMs: number): boolean {
+    return this.plan.steps.some((step) => {
+      const sinceMs = endMs - this.#startMs - step.atMs;
+      const isIt = step.do === 'forget' && step.member === at && step.about === server;
+      return isIt && sinceMs > 1 && sinceMs < this.#bounds.illMs;
+    });
   }
 
   /** A member that hears of a death dials the address. If the id is back before that is refused, it looks like a cut. */
