@@ -65,8 +65,7 @@ export function createStandIn(socket: Duplex, observer: Observer): Duplex {
     };
     // Bun 1.2 never drains such a response, so a stream that is piped to it never ends it.
     response.once('pipe', (source) => response.writableNeedDrain && source.once('readable', reportSoon));
-    // Deno 2.5 calls this private function if the socket has closed, but sets it only in its own responses.
-    if ('_resolve' in response && typeof response._resolve !== 'function') response._resolve = () => {};
+    allowLateWrites(response);
   };
 
   const isShared = (key: string | symbol) => typeof key === 'string' && !key.startsWith('_') && !(key in stream);
@@ -94,6 +93,11 @@ export function createStandIn(socket: Duplex, observer: Observer): Duplex {
     unref: unchanged,
   });
   return standIn;
+}
+
+/** Deno 2.5 calls a private function of a response whose socket has closed, but sets it only in its own responses. */
+export function allowLateWrites(response: object): void {
+  if ('_resolve' in response && typeof response._resolve !== 'function') response._resolve = () => {};
 }
 
 /**
