@@ -1,8 +1,7 @@
 /** One WebSocket path of the application's HTTP servers, which belongs to a gateway or to the transport. */
 import type { Server } from 'node:http';
-import { Server as HttpsServer } from 'node:https';
-import { Server as TlsServer } from 'node:tls';
 import { formatHostPort } from '../transport/address.js';
+import { schemeOf } from '../transport/http/scheme.node.js';
 import { CLOSE, closeSocket, refuseSocket, type WebSocketLike } from '../transport/websocket/connection.js';
 import { addRoute } from '../transport/websocket/routes.node.js';
 import { createUpgrader } from '../transport/websocket/upgrader.node.js';
@@ -80,5 +79,5 @@ function originOf(server: Server): string {
   const address = server.address();
   // A Unix socket has no host.
   const host = address && typeof address === 'object' ? formatHostPort(address.address, address.port) : 'localhost';
-  return `${server instanceof HttpsServer || server instanceof TlsServer ? 'https' : 'http'}://${host}`;
+  return `${schemeOf(server)}://${host}`;
 }

@@ -4,10 +4,11 @@
  */
 import { once } from 'node:events';
 import type { RequestListener, Server } from 'node:http';
-import { Server as TlsServer } from 'node:https';
+import type { Server as TlsServer } from 'node:https';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { readOptions } from '../../base/read-options.js';
 import { formatHostPort } from '../address.js';
+import { schemeOf } from '../http/scheme.node.js';
 import { HTTP_SERVER_KINDS, type HttpServerOptions, type OpenHttpServer, openHttpServer } from '../http/server.node.js';
 import { dialableHost, followAddress } from '../interfaces.node.js';
 import type { ListenContext } from '../transport.js';
@@ -99,7 +100,7 @@ async function listenOnServer(
   }
   const { advertised, moved } = reportingUrls(context, path);
   const host = advertised ? address.address : dialableHost(address.address, false);
-  const scheme = server instanceof TlsServer ? 'https' : 'http';
+  const scheme = schemeOf(server);
   const originAt = (host: string) => `${scheme}://${formatHostPort(host, address.port)}`;
   const upgrader = createUpgrader(context, originAt(host), path);
   const removeRoute = addRoute(server, upgrader, (message) => context.warn?.(message));

@@ -8,7 +8,10 @@ import { Readable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import { WebSocketServer } from 'ws';
 import { connect, defineRequest } from '../../../src/client/index.js';
+import { createCluster } from '../../../src/index.node.js';
 import { startServer } from '../../../src/server/server.node.js';
+import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
+import { webSocketTransport } from '../../../src/transport/websocket/websocket.node.js';
 
 type Check = (done: (isAllowed: boolean) => void) => void;
 type Application = (http: Server, check: Check) => void;
@@ -77,7 +80,35 @@ async function visit(application: Application, isAllowed: boolean): Promise<stri
   return result;
 }
 
+/** The application responds to a stranger at a path of its own, who has left by then. That must not throw. */
+async function visitOtherPath(): Promise<void> {
+  const http = createServer();
+  server.attach(http);
+  await once(http.listen(0, '127.0.0.1'), 'listening');
+  const responded = new Promise((resolve) => {
+    http.on('upgrade', async (request, socket) => {
+      const response = new ServerResponse(request);
+      response.assignSocket(socket as Socket);
+      await setImmediate();
+      socket.destroy(new Error('reset'));
+      resolve(response.write('page'));
+    });
+  });
+  new WebSocket(`ws://127.0.0.1:${(http.address() as AddressInfo).port}/typo`).addEventListener('error', () => {});
+  await responded;
+  await setImmediate();
+}
+
+/** The scheme that a member advertises on the application's plain server. */
+async function advertisedScheme(): Promise<string> {
+  const http = createServer();
+  await once(http.listen(0, '127.0.0.1'), 'listening');
+  const transport = webSocketTransport({ listen: webSocketListener({ server: http }) });
+  return new URL((await createCluster({ transport, allowUnencrypted: true })).address).protocol;
+}
+
 const results = {
+  scheme: await advertisedScheme(),
   alone: await visit(() => {}, true),
   ws: [await visit(ws(), true), await visit(ws(), false)],
   otherPath: await visit(ws('/own'), true),
@@ -87,5 +118,6 @@ const results = {
   writesLate: await visit(writesLate, false),
   detaches: await visit(detaches, false),
 };
+if ('Deno' in globalThis) await visitOtherPath();
 console.log(JSON.stringify(results));
 process.exit();
