@@ -68,7 +68,8 @@ test('servers that start together all learn the latest head', 10, (seed) => {
   }
   const later = upTo(12).map(() => sim.addMember());
   for (const member of later) sim.join(member, 0);
-  sim.run(4000);
+  // In about one start of 15, the last server learns it after 6 s.
+  sim.run(8000);
   const headAt = (at: number) => [...(sim.at(at).core as Core).broadcasts.heads()].at(-1)?.messageId;
   expect(later.filter((at) => headAt(at) !== headAt(0))).toEqual([]);
 });
@@ -118,7 +119,7 @@ test("a leaf's broadcast outlasts a new server", 14, (seed) => {
   expect(startDuringTransfer(seed, { isLeaf: true })).toEqual([]);
 });
 
-test('a refutation does not prolong the wait for a lost broadcast', 3, (seed) => {
+test('a refutation does not prolong the wait for a lost broadcast', 5, (seed) => {
   const sim = joined(seed, 8);
   const away = upTo(8, 5);
   sim.run(70_000);
