@@ -1,7 +1,8 @@
 /** Runs a gateway beside the application's own `upgrade` listeners, and prints what happens to a visitor of each. */
 import { once } from 'node:events';
-import { createReadStream } from 'node:fs';
+import { createReadStream, readFileSync } from 'node:fs';
 import { createServer, type Server, ServerResponse } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import process from 'node:process';
 import { Readable } from 'node:stream';
@@ -99,16 +100,16 @@ async function visitOtherPath(): Promise<void> {
   await setImmediate();
 }
 
-/** The scheme that a member advertises on the application's plain server. */
-async function advertisedScheme(): Promise<string> {
-  const http = createServer();
+/** The scheme that a member advertises on the application's server. */
+async function advertisedScheme(http: Server): Promise<string> {
   await once(http.listen(0, '127.0.0.1'), 'listening');
   const transport = webSocketTransport({ listen: webSocketListener({ server: http }) });
   return new URL((await createCluster({ transport, allowUnencrypted: true })).address).protocol;
 }
 
+const [key, cert] = ['key', 'cert'].map((name) => readFileSync(`test/support/fixtures/test-${name}.pem`, 'utf8'));
 const results = {
-  scheme: await advertisedScheme(),
+  schemes: [await advertisedScheme(createServer()), await advertisedScheme(createTlsServer({ key, cert }))],
   alone: await visit(() => {}, true),
   ws: [await visit(ws(), true), await visit(ws(), false)],
   otherPath: await visit(ws('/own'), true),

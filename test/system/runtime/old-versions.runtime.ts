@@ -40,7 +40,7 @@ describe.runIf(HAS_OLD_VERSIONS)('old versions', () => {
     const { line } = await startProcess(command, [...flags, await bundleForProcess('beside-ws-program')]);
     const verdicts = ['served', 'refused'];
     expect(JSON.parse(line)).toEqual({
-      scheme: 'ws:',
+      schemes: ['ws:', 'wss:'],
       alone: 'served',
       ws: verdicts,
       otherPath: 'served',
