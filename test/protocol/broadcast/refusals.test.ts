@@ -17,15 +17,13 @@ interface Case {
   neighbor?: Partial<MemberRecord>;
   sender?: Partial<MemberRecord>;
   ageMs?: number;
-  /** A member that does not respond. */
-  silent?: number;
 }
 
 /**
  * The neighbor announces a message, and everybody who is asked refuses it. By default, the neighbor started after it.
  * @returns who was asked, in order, and the time from the last refusal until the message was given up.
  */
-function refuse({ neighbor, sender, ageMs = 0, silent }: Case = {}) {
+function refuse({ neighbor, sender, ageMs = 0 }: Case = {}) {
   let givenUpMs = Number.NaN;
   const broadcasts = {
     needs: () => Number.isNaN(givenUpMs),
@@ -50,7 +48,6 @@ function refuse({ neighbor, sender, ageMs = 0, silent }: Case = {}) {
     for (const { to } of context.pass(10).filter(({ packet }) => packet.type === 'graft')) {
       const peer = Number(to[0]?.slice(1));
       asked.push(peer);
-      if (peer === silent) continue;
       refusedMs = context.nowMs;
       tree.onGone({ type: 'gone', from: idOf(peer), messages });
     }
@@ -64,14 +61,6 @@ test("a newer neighbor's refusal makes a member ask the sender", () => {
 
 test('a neighbor with unknown metadata may be a newer one', () => {
   expect(refuse({ neighbor: { version: 0n } }).asked).toEqual([NEIGHBOR, SENDER]);
-});
-
-test('a sender that is listed as dead is asked too', () => {
-  expect(refuse({ sender: { state: 'dead' } }).asked).toEqual([NEIGHBOR, SENDER]);
-});
-
-test('an ended sender holds up the gap for 10 s', () => {
-  expect(refuse({ sender: { state: 'dead' }, silent: SENDER }).waitedMs).toBeCloseTo(10_400, -3);
 });
 
 test("a leaf's broadcast is requested from the leaf's gateway", () => {
@@ -95,6 +84,7 @@ test.each<[string, Case]>([
 });
 
 test.each<[string, Partial<MemberRecord>]>([
+  ['dead', { state: 'dead' }],
   ['a Go peer', { dialect: 'v1' }],
   ['its own leaf', { via: idOf(SELF) }],
 ])('a member only waits if the sender is %s', (_name, sender) => {
