@@ -333,13 +333,16 @@ export class DurableLog {
     return { seen: claims.filter(([, from, through]) => through > from), floor };
   }
 
-  /** The unlogged versions of some entries. A tombstone without the write that caused it would delete the field. */
+  /**
+   * The unlogged versions of some entries. A tombstone without the write that caused it would delete the field, and an
+   * increment without those of other writers would lower the value that its writer has seen.
+   */
   #latest(ids: readonly string[]): Set<Entry> {
     const unlogged = (id: string) => this.#reader.unlogged.get(id) ?? [];
     const entries = ids.flatMap(unlogged);
-    const related = entries.flatMap((one) =>
-      one.removed ? this.replica.table.field(one.kind, one.key, one.field) : [],
-    );
+    const dependent = entries.filter(({ removed, kind }) => removed || kind === 'counter');
+    const fields = new Set(dependent.map(({ kind, key, field }) => this.replica.table.field(kind, key, field)));
+    const related = [...fields].flat().filter(({ id, kind }) => kind !== 'counter' || this.lacks(id));
     return new Set([...entries, ...related.flatMap(({ id }) => unlogged(id))]);
   }
 

@@ -179,6 +179,18 @@ test.each(['flush', 'close'] as const)('%s() saves the writes of other members',
   expect((await site.open()).get('key')).toBe(1);
 });
 
+test("an increment saves the others that its counter's value includes", async () => {
+  const site = new Site();
+  const [first] = await site.three();
+  const other = await site.open({ durable: false }, 'm0');
+  await site.clock.advance(3000);
+  await site.within(other.counter('n').increment(), 100);
+  await site.clock.advance(100);
+  expect(first.counter('n').value).toBe(1);
+  await site.within(first.counter('n').increment(), 100);
+  expect((await site.open()).counter('n').value).toBe(2);
+});
+
 test("a clock ahead of the backend's saves nothing", async () => {
   const site = new Site();
   site.skewMs = -61_000;
