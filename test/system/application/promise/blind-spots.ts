@@ -84,7 +84,12 @@ export const BLIND_SPOTS = {
     const hasRefused = ({ addresses, host, endMs }: Pod) =>
       addresses.includes(address) && !host.isOff && endMs <= startMs;
     const untilMs = startMs + MINUTE_MS + DIAL_MS + SILENT_MS;
-    const hasLeftSeed = lookupsOf(view).some(({ atMs, lists }) => !lists && atMs > startMs && atMs < untilMs);
+    // A frozen survivor looks it up late.
+    const isInTime = (atMs: number, beforeMs = atMs) =>
+      atMs < untilMs || (beforeMs < untilMs && atMs > beforeMs + MINUTE_MS && sender.listed.untilMs < untilMs);
+    const hasLeftSeed = lookupsOf(view).some(
+      ({ atMs, lists }, at, all) => !lists && atMs > startMs && isInTime(atMs, all[at - 1]?.atMs),
+    );
     return wasListedBefore(view) && fleet.pods.some(hasRefused) && hasLeftSeed;
   },
 
