@@ -142,7 +142,7 @@ export class DurableLog {
     const savesAll = this.#savesAll;
     this.#savesAll = false;
     if (savesAll || this.#isStale) await this.#read();
-    const ids = [...put.keys()].filter((id) => this.lacks(id));
+    const ids = this.#withWholeCounters([...put.keys()]).filter((id) => this.lacks(id));
     if (ids.length === 0) return;
     const pages = this.#pagesOf(savesAll ? this.unsaved() : this.#latest(ids));
     const claims = savesAll ? this.#claimsOf(this.#reader.checkpoint()) : { seen: [claim] };
@@ -333,16 +333,25 @@ export class DurableLog {
     return { seen: claims.filter(([, from, through]) => through > from), floor };
   }
 
-  /**
-   * The unlogged versions of some entries. A tombstone without the write that caused it would delete the field, and an
-   * increment without those of other writers would lower the value that its writer has seen.
-   */
+  /** Without the increments of other writers, a full stop would lower the value that a confirmed increment has seen. */
+  #withWholeCounters(ids: readonly string[]): readonly string[] {
+    const { table } = this.replica;
+    const keys = new Set<string>();
+    for (const id of ids) {
+      const entry = table.get(id);
+      if (entry?.kind === 'counter') keys.add(entry.key);
+    }
+    const others = [...keys].flatMap((key) => table.field('counter', key, '').map(({ id }) => id));
+    return others.length > 0 ? [...new Set([...ids, ...others])] : ids;
+  }
+
+  /** The unlogged versions of some entries. A tombstone without the write that caused it would delete the field. */
   #latest(ids: readonly string[]): Set<Entry> {
     const unlogged = (id: string) => this.#reader.unlogged.get(id) ?? [];
     const entries = ids.flatMap(unlogged);
-    const dependent = entries.filter(({ removed, kind }) => removed || kind === 'counter');
-    const fields = new Set(dependent.map(({ kind, key, field }) => this.replica.table.field(kind, key, field)));
-    const related = [...fields].flat().filter(({ id, kind }) => kind !== 'counter' || this.lacks(id));
+    const related = entries.flatMap((one) =>
+      one.removed ? this.replica.table.field(one.kind, one.key, one.field) : [],
+    );
     return new Set([...entries, ...related.flatMap(({ id }) => unlogged(id))]);
   }
 

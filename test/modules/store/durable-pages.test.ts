@@ -32,3 +32,25 @@ test.each([1, 2, 3])('a crash after page %i deletes no overwritten field', async
   const { table } = await world.load();
   expect(FIELDS.filter((field) => table.field('map', 'notes', field).some(({ removed }) => !removed))).toEqual(FIELDS);
 });
+
+test('an increment is confirmed only after its whole counter', async () => {
+  const world = new DurableWorld(1);
+  const server = world.start();
+  const leaves = Array.from({ length: 40 }, () => world.start(false));
+  await world.pass(3000);
+  for (const leaf of leaves) leaf.write({ type: 'increment', key: 'n', by: 1 });
+  await world.pass(150);
+  for (const leaf of leaves) leaf.kill();
+
+  // The first page has the server's own increment, and the response to it is lost.
+  world.afterAppend = () => {
+    world.afterAppend = undefined;
+    throw new Error('reset');
+  };
+  void server.write({ type: 'increment', key: 'n', by: 1 }).saved?.then(() => server.kill());
+  await world.pass(5000);
+  expect(server.isDead).toBe(true);
+
+  const { table } = await world.load();
+  expect(table.field('counter', 'n', '')).toHaveLength(41);
+});
