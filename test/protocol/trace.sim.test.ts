@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 6a9cfa91dfb4bfc6, told f4928a4d, counters f3b56ec6"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 0a5f8a122c69cb33, told 4a2be875, counters b0542643"`);
 });
 
 test('Go peers among members', () => {
