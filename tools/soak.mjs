@@ -33,12 +33,12 @@ const steps = [
 
 /** These only compute, and have no time limit. They run at a low priority beside the steps, most of which wait. */
 const ranges = [
+  { env: { FROM: seed, SEEDS: 300 }, command: 'npx vitest run test/system/application/promise' },
   { env: { FROM: seed, SEEDS: 20_000 }, command: 'npx vitest run test/modules/quorum/replicas.sim' },
   { env: { FROM: seed, SEEDS: 5000 }, command: 'npx vitest run test/system/application/deployments.sim' },
   { env: { FROM: seed, SEEDS: 300 }, command: 'npx vitest run test/system/application/deployments-handover' },
   { env: { FROM: seed, SEEDS: 2000 }, command: 'npx vitest run test/system/application/backend.sim -t jobs' },
   { env: { FROM: seed, SEEDS: 2000 }, command: 'npx vitest run test/modules/store/durable.sim' },
-  { env: { FROM: seed, SEEDS: 300 }, command: 'npx vitest run test/system/application/promise' },
 ];
 
 /** These need the machine to themselves, and run last. */
