@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 0a5f8a122c69cb33, told 4a2be875, counters b0542643"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 663de5afec26e2e9, told bec9be21, counters 87cafe11"`);
 });
 
 test('Go peers among members', () => {

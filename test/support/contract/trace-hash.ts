@@ -1,2 +1,2 @@
 /** See `trace.ts`; written by `npx vitest run test/protocol/trace.sim.test.ts -u`. */
-export const TRACE_HASH = '7d6ae4837160b7f8';
+export const TRACE_HASH = 'fac47df49a8e7ca0';
