@@ -144,7 +144,9 @@ export class DurableLog {
     if (savesAll || this.#isStale) await this.#read();
     const ids = this.#withWholeCounters([...put.keys()]).filter((id) => this.lacks(id));
     if (ids.length === 0) return;
-    const pages = this.#pagesOf(savesAll ? this.unsaved() : this.#latest(ids));
+    // A delete by another member must not be saved without its earlier writes, which may hold the deleted value.
+    const hasOthersDelete = ids.some((id) => !put.has(id) && this.replica.table.get(id)?.removed);
+    const pages = this.#pagesOf(savesAll || hasOthersDelete ? this.unsaved() : this.#latest(ids));
     const claims = savesAll ? this.#claimsOf(this.#reader.checkpoint()) : { seen: [claim] };
     for (const entries of pages) await this.#append({ entries, ...(entries === pages.at(-1) && claims) });
     this.#ownClaim = claim;

@@ -191,6 +191,20 @@ test("an increment saves the others that its counter's value includes", async ()
   expect((await site.open()).counter('n').value).toBe(2);
 });
 
+test("an increment saves another's delete with the write before it", async () => {
+  const site = new Site();
+  const [first, second] = await site.three();
+  const archiver = await site.open({ durable: false }, 'm0');
+  await site.within(second.counter('n').increment(100), 100);
+  await site.clock.advance(3000);
+  await site.within(archiver.set('archived', 100), 100);
+  await site.within(archiver.counter('n').delete(), 100);
+  await site.clock.advance(100);
+  await site.within(first.counter('n').increment(), 100);
+  const next = await site.open();
+  expect([next.get('archived'), next.counter('n').value]).toEqual([100, 1]);
+});
+
 test("a clock ahead of the backend's saves nothing", async () => {
   const site = new Site();
   site.skewMs = -61_000;
