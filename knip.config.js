@@ -15,11 +15,12 @@ export default {
     'test/system/runtime/contracts.{node,web}.ts',
     'test/system/types/consumer/app.ts',
     'test/system/field/member.ts',
+    'test/system/interop/election-member.ts',
     'test/system/interop/leaf-member.ts',
-    'tools/{declarations,lint,release,smoke,wine/main}.mjs',
+    'tools/{declarations,lint,release,smoke}.mjs',
     'tools/complete-file.ts',
     'tools/sim/main.ts',
-    'test/system/runtime/{members-{bun,deno,workerd},gateway-workerd,client-{program,workerd},{abort,beside-ws,calls,cipher,context,proxy,request,server,test-cluster,udp}-program}.ts',
+    'test/system/runtime/{members-{bun,deno,workerd},gateway-workerd,client-{program,workerd},{abort,beside-ws,calls,context,proxy,server,test-cluster,udp}-program}.ts',
   ],
   project: [
     'src/**/*.ts',
@@ -33,9 +34,8 @@ export default {
   ],
   // These have packages of their own.
   ignore: ['test/system/frameworks/projects/**'],
-  // The compiler is run by its path, and the others are installed by the packages of tools/.
+  // The packages of tools/ install these.
   ignoreDependencies: [
-    '@typescript/native',
     '@rollup/plugin-node-resolve',
     '@types/react',
     '@types/react-dom',
@@ -47,9 +47,11 @@ export default {
     'socket.io',
     'socket.io-adapter',
     'socket.io-client',
+    'valibot',
     'webpack',
     'workerd',
     'yjs',
+    'zod',
   ],
   ignoreBinaries: ['apt-get', 'chrt', 'dpkg-deb', 'promtool', 'taskset', 'unshare', 'WebKitWebDriver'],
 };

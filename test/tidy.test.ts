@@ -102,7 +102,7 @@ const LAYERS = [
   ['gateway'],
   ['modules'],
   ['backend'],
-  ['server', 'adapters', 'dashboard', 'testing'],
+  ['server', 'cloudflare', 'adapters', 'dashboard', 'testing'],
   ['cli'],
 ];
 
@@ -208,6 +208,10 @@ describe('further rules for imports', () => {
         .map(({ path }) => path);
     expect(named('isomorphic-ws')).toEqual(['src/transport/websocket/client.ts']);
     expect(named('ws')).toEqual(['src/transport/websocket/upgrader.node.ts']);
+  });
+
+  test('only its own entry imports a module of workerd', () => {
+    expect(refused(/^src\/(?!cloudflare\/index\.ts)/, ({ target }) => !target.startsWith('cloudflare:'))).toEqual([]);
   });
 
   test('only *.node.ts and cli/ import node: modules or *.node.ts', () => {
@@ -331,7 +335,7 @@ const MEMBER_CALLS: [file: string, calls: string, why: string][] = [
   ['backend/discovery.ts', 'members member members member', 'it has no host, and repeats its checks at each renewal'],
   ['modules/channel/census.ts', 'arrivingServers members', 'adds to the hubs of the mesh; decides on a warning'],
   ['modules/channel/shell.ts', 'members arrivingServers', 'the mesh follows events, and adds the rest when it leaves'],
-  ['modules/election/go.ts', 'member members', 'the application gets the leader, and metadata may select candidates'],
+  ['modules/election/go.ts', 'member members members', 'the application gets the leader; metadata selects candidates'],
   ['modules/group/group.ts', 'members member', 'the application gets the members'],
   ['modules/group/waiting-calls.ts', 'arrivingServers', 'a call waits until they appear'],
   ['modules/lock/voter.ts', 'member', 'a member that returns stays gone until it appears, which ends no held lock'],
@@ -342,12 +346,11 @@ const MEMBER_CALLS: [file: string, calls: string, why: string][] = [
   ['modules/quorum/voter.ts', 'member', 'caches the result of names.ts'],
   ['modules/ring/ring.ts', 'members member arrivingServers', 'the application gets the owners; a leaver adds the rest'],
   ['modules/ring/router.ts', 'arrivingServers', 'a call waits until they appear'],
-  ['modules/store/download.ts', 'member member', 'the replica compares only with members that have appeared'],
+  ['modules/store/download.ts', 'member members member', 'the replica compares only with members that have appeared'],
   ['modules/store/handover.ts', 'arrivingServers', 'they are new, and may still open the store'],
-  ['modules/store/network.ts', 'members', 'includes leaves, and runs after a join, which waits for metadata'],
+  ['modules/store/network.ts', 'member members', 'an exclusion and a first join wait for metadata; includes leaves'],
   ['modules/store/newcomers.ts', 'members', 'includes those that are gone; a hidden one only gets a second join'],
   ['modules/store/peers.ts', 'arrivingServers members', "adds to the replica's list; option members reads metadata"],
-  ['modules/store/readiness.ts', 'member arrivingServers', 'a synced member has appeared; a leaf waits for the rest'],
   ['modules/streams/router.ts', 'serverIds', 'the producer of a run may be dead'],
   ['server/jobs.ts', 'member members members members', 'reads metadata; a leader that sees nobody leads until it ends'],
   ['server/one-port.node.ts', 'members', 'decides on a warning, which is checked again'],
@@ -412,10 +415,11 @@ describe('the protocol is pure', () => {
     expect(found).toEqual([]);
   });
 
-  test('gateways, WebSockets, admin sessions and jobs use only their clock', () => {
+  test('gateways, rooms, WebSockets, admin sessions and jobs use only their clock', () => {
     const TIME = /^(setTimeout|setInterval|performance|Date\.now|AbortSignal\.timeout|new Date\(\))$/;
     // The `*.node.ts` files of the WebSocket transport watch the sockets of real servers.
-    const PLACES = /^src\/(gateway\/|modules\/admin\/|server\/jobs|transport\/(deadline|websocket\/(?!.*\.node\.ts)))/;
+    const PLACES =
+      /^src\/(gateway\/|cloudflare\/|modules\/admin\/|server\/jobs|transport\/(deadline|websocket\/(?!.*\.node\.ts)))/;
     const found: string[] = [];
     for (const { path, tree } of house.values()) {
       const visit = (node: Node): void => {

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 export const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
 /** Not `tsc` from the PATH, where other tools put their older compilers. */
-export const TSC = [process.execPath, `${ROOT}node_modules/@typescript/native/bin/tsc`];
+export const TSC = [process.execPath, `${ROOT}tools/typescript/node_modules/typescript/bin/tsc`];
 
 /**
  * Runs a command. A failure sets the exit code of this process.
@@ -61,9 +61,6 @@ export function checkHere(name, findProblems) {
   if (problems.length > 0) process.exitCode = 1;
   report(name, problems.length > 0 ? 'FAILED' : 'ok', startedMs, problems.join('\n'));
 }
-
-/** The exit code of a command that could not run its check, as in Automake. */
-export const EXIT_SKIPPED = 77;
 
 /** @type {string[]} The names of the checks that could not run. */
 export const skipped = [];

@@ -17,6 +17,7 @@ const sourceOf = (output) => (output.default ?? output).replace(/^(\.\/)?dist\//
  * - `nodeSource`, `browserSource`: the file chosen by the `node` or `browser` condition, where there is one
  * - `types`: the declaration file, relative to `dist/`
  * - `needsFramework`: it imports an optional peer dependency
+ * - `needsWorkerd`: it imports `cloudflare:workers`, so no other runtime can load it
  * - `isomorphic`: runs in browsers too, so it may not reach a `node:` module
  */
 export const entries = Object.entries(manifest.exports)
@@ -28,6 +29,7 @@ export const entries = Object.entries(manifest.exports)
     browserSource: target.browser && sourceOf(target.browser),
     types: (target.types.default ?? target.types).replace('./dist/', ''),
     needsFramework: target.default.startsWith('./dist/adapters/'),
+    needsWorkerd: target.default.startsWith('./dist/cloudflare/'),
     isomorphic: !target.default.endsWith('.node.js'),
   }));
 

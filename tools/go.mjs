@@ -30,7 +30,8 @@ function whyNot(asked) {
 }
 
 /**
- * Builds the Go peer with another version of the Go library than its go.mod names, v0.20.0 or newer, as Go itself gets it.
+ * Builds the Go peer with an older version of the Go library than its go.mod names, as Go itself gets it. The build tag `older` leaves
+ * out the files that need the newest version.
  * @param {string} output - the program.
  * @param {string} version
  * @param {string} folder - for a copy of the Go peer; it must not be there.
@@ -40,10 +41,8 @@ function whyNot(asked) {
 export function buildGoPeerWith(output, version, folder) {
   cpSync(GO_PEER, folder, { recursive: true });
   const wanted = `github.com/paularlott/gossip@${version}`;
-  const missing = whyNot(
-    spawnSync('go', ['get', '-tags', 'gossip020', wanted, '.'], { cwd: folder, encoding: 'utf8' }),
-  );
-  if (missing === undefined) goBuild(output, ['-tags', 'gossip020', '.'], folder);
+  const missing = whyNot(spawnSync('go', ['get', wanted], { cwd: folder, encoding: 'utf8' }));
+  if (missing === undefined) goBuild(output, ['-tags', 'older', '.'], folder);
   return missing;
 }
 

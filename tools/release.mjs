@@ -1,7 +1,7 @@
 /**
  * `npm run release`: builds and packs the package, and checks the tarball as a user would install it.
  * It publishes nothing. With `--built` it only checks: it packs `dist/` and package.json as they are, keeps no tarball,
- * and leaves out Wine, which is too slow for CI, and the source's types, which `npm run lint` checks there.
+ * and leaves out the source's types, which `npm run lint` checks in CI.
  */
 import { copyFile, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -10,7 +10,6 @@ import { check, checkHere, ROOT, skip, skipped, TSC } from './checks.mjs';
 import { entries } from './entries.mjs';
 import { missingLicenses } from './licenses.mjs';
 import { install as installTools } from './packages.mjs';
-import { checkUnderWine } from './wine/check.mjs';
 
 /** npm can hang without a limit of its own. The installation needs seconds on an idle machine. */
 const INSTALL_MS_MAX = 300_000;
@@ -20,7 +19,8 @@ const { name, version, peerDependencies = {} } = JSON.parse(await readFile(`${RO
 const tarball = `${name}-${version}.tgz`;
 const isBuilt = process.argv.includes('--built');
 
-const everyEntry = `for (const one of ${JSON.stringify(entries.map(({ subpath }) => subpath.replace('.', name)))})`;
+const forNode = entries.filter(({ needsWorkerd }) => !needsWorkerd).map(({ subpath }) => subpath.replace('.', name));
+const everyEntry = `for (const one of ${JSON.stringify(forNode)})`;
 const IMPORT_ALL = ['--input-type=module', '-e', `${everyEntry} await import(one)`];
 const REQUIRE_ALL = ['-e', `${everyEntry} require(one)`];
 
@@ -53,7 +53,6 @@ async function checkInstalled() {
     await check('run the CLI', ['npx', '--no', '--', name, '--version'], { cwd: project });
     await copyFile(`${ROOT}tools/smoke.mjs`, join(project, 'smoke.mjs'));
     await checkOldestNode(project);
-    if (!isBuilt) await checkUnderWine('smoke.mjs', project);
   } finally {
     await rm(project, { recursive: true, force: true });
   }

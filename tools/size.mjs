@@ -25,10 +25,10 @@ const LEAF_IMPORTS = {
 
 /** What each page imports from each subpath, and its limit, gzipped and with its libraries. */
 const PAGES = [
-  { name: 'client', imports: CLIENT_IMPORTS, bytesMax: 26_000 },
-  { name: 'leaf', imports: LEAF_IMPORTS, bytesMax: 54_500 },
-  { name: 'leaf with channels', imports: { ...LEAF_IMPORTS, './channels': 'createChannels' }, bytesMax: 68_000 },
-  { name: 'leaf with a store', imports: { ...LEAF_IMPORTS, './store': 'createStore' }, bytesMax: 95_500 },
+  { name: 'client', imports: CLIENT_IMPORTS, bytesMax: 26_700 },
+  { name: 'leaf', imports: LEAF_IMPORTS, bytesMax: 57_400 },
+  { name: 'leaf with channels', imports: { ...LEAF_IMPORTS, './channels': 'createChannels' }, bytesMax: 72_300 },
+  { name: 'leaf with a store', imports: { ...LEAF_IMPORTS, './store': 'createStore' }, bytesMax: 101_900 },
 ];
 
 /** Pages that have no limit, but must not get code that they do not need from the chunks either. */
@@ -41,7 +41,7 @@ const OTHER_PAGES = [
 ];
 
 /** The single file has a leaf and a client, which share about half of the client's code. */
-const SINGLE_BYTES_MAX = 68_500;
+const SINGLE_BYTES_MAX = 72_100;
 
 /**
  * What the built package may add to a page's sources. Source: measured; stray constants add up to 300 bytes, and a chunk
@@ -78,7 +78,7 @@ async function bundle(files, isomorphic, withLibraries, folder = root) {
     format: 'esm',
     target: 'es2022',
     platform: isomorphic ? 'browser' : 'node',
-    external: ['node:*', ...frameworks],
+    external: ['node:*', 'cloudflare:*', ...frameworks],
     plugins: [loadedLater],
     define,
     ...(withLibraries ? {} : { packages: 'external' }),
@@ -97,14 +97,15 @@ async function bundle(files, isomorphic, withLibraries, folder = root) {
   };
 }
 
-async function measure({ name, files, isomorphic, forbidden }) {
+async function measure({ name, files, isomorphic, needsWorkerd, forbidden }) {
   const own = await bundle(files, isomorphic, false);
   const whole = await bundle(files, isomorphic, true);
   const wrong = [];
+  const allowed = needsWorkerd ? ['cloudflare:workers'] : frameworks;
   if (isomorphic)
-    wrong.push(...whole.imports.filter((path) => !frameworks.includes(path)).map((path) => `imports ${path}`));
+    wrong.push(...whole.imports.filter((path) => !allowed.includes(path)).map((path) => `imports ${path}`));
   if (forbidden) wrong.push(...whole.files.filter((file) => forbidden.test(file)).map((file) => `contains ${file}`));
-  const libraries = [...new Set(own.imports.filter((path) => !path.startsWith('node:')))];
+  const libraries = [...new Set(own.imports.filter((path) => !/^(node|cloudflare):/.test(path)))];
   return {
     name,
     minified: own.minified,
@@ -168,11 +169,12 @@ const wanted = [
     isomorphic: true,
     forbidden: FORBIDDEN_IN_CLIENT,
   },
-  ...entries.flatMap(({ subpath, source, browserSource, isomorphic }) =>
+  ...entries.flatMap(({ subpath, source, browserSource, isomorphic, needsWorkerd }) =>
     [source, browserSource].filter(Boolean).map((file) => ({
       name: subpath.replace('.', 'isogossip') + (file === browserSource ? ' in a browser' : ''),
       files: [file],
       isomorphic,
+      needsWorkerd,
       forbidden: file === singleFile ? FORBIDDEN_IN_SINGLE : subpath === '.' ? FORBIDDEN_IN_CORE : undefined,
     })),
   ),

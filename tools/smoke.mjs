@@ -1,6 +1,6 @@
 /**
  * Uses each part of the package that touches the operating system once, on loopback. It needs no test runner, so that
- * it runs under Wine and on the oldest Node. Run it in a built checkout, or copy it into a project with the package.
+ * it runs on the oldest Node. Run it in a built checkout, or copy it into a project with the package.
  */
 import assert from 'node:assert/strict';
 import { Buffer } from 'node:buffer';

@@ -7,7 +7,6 @@ import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
-import { EXIT_SKIPPED } from './checks.mjs';
 import { GO_PEER, missingForGo } from './go.mjs';
 
 const [minutes = '5', ...extra] = process.argv.slice(2);
@@ -26,7 +25,6 @@ const steps = [
   { env: { FROM: seed }, command: 'npx vitest run --project unit --project slow --project sim' },
   { env: { FROM: seed }, command: 'npm run test:field' },
   // `test:field` has built `dist/`.
-  { env: {}, command: 'node tools/wine/main.mjs' },
   { env: { CI: 1, ROUNDS: 20 }, command: 'npx vitest run scale-down.versions' },
   { env: {}, command: 'npm run sim -- --plans 300' },
 ];
@@ -57,14 +55,13 @@ function split(env) {
 
 const replays = [];
 
-/** @returns {Promise<'done' | 'skipped' | 'FAILED'>} */
+/** @returns {Promise<'done' | 'FAILED'>} */
 async function run(command, env) {
   const line = [...Object.entries(env).map((entry) => entry.join('=')), command].join(' ');
   console.log(`\n=== ${line}`);
   const niced = env.SEEDS ? `nice -n 19 ${command}` : command;
   const child = spawn(niced, { shell: true, stdio: 'inherit', env: { ...inherited, ...env } });
   const [status] = await once(child, 'exit');
-  if (status === EXIT_SKIPPED) return 'skipped';
   if (status !== 0) replays.push(line);
   return status === 0 ? 'done' : 'FAILED';
 }

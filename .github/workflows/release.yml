@@ -23,7 +23,7 @@ jobs:
       run:
         shell: bash
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
       - name: The tag names the version of package.json
@@ -32,7 +32,7 @@ jobs:
       - run: npm run release | tee "$RUNNER_TEMP/release.log"
       - name: No check was skipped
         run: grep '^ready' "$RUNNER_TEMP/release.log"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: package
           path: isogossip-*.tgz

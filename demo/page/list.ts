@@ -39,7 +39,7 @@ export function createList(list: HTMLUListElement, actions: Actions) {
       const made = buttons.appendChild(document.createElement('button'));
       made.type = 'button';
       // The second click of a double click must not restart what the first has killed.
-      made.addEventListener('click', ({ detail }) => detail < 2 && act());
+      made.addEventListener('click', ({ detail }) => detail < 2 && made.ariaDisabled !== 'true' && act());
       return made;
     };
     const ask = person.mine ? undefined : button(() => actions.ask(person));
@@ -59,8 +59,9 @@ export function createList(list: HTMLUListElement, actions: Actions) {
         if (portrait.childElementCount === 1) portrait.prepend(bodyOf(person));
         label(ask, 'Ask', person.name);
         label(power, runs ? 'Kill' : 'Restart', person.name);
-        if (ask) ask.disabled = person.state !== 'alive' || !connected;
-        if (power) power.disabled = !running;
+        // A button with `disabled` would lose the keyboard focus.
+        ask?.setAttribute('aria-disabled', String(person.state !== 'alive' || !connected));
+        power?.setAttribute('aria-disabled', String(!running));
       },
     };
   }

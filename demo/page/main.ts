@@ -25,6 +25,9 @@ function addLine(list: HTMLElement, line: HTMLElement): void {
   if (atEnd) list.scrollTop = list.scrollHeight;
 }
 
+// The chat shrinks when the member list grows, which would hide its latest lines.
+new ResizeObserver(() => at('chat').scrollTo(0, at('chat').scrollHeight)).observe(at('chat'));
+
 function note([sign, text]: Line): void {
   const line = document.createElement('p');
   line.className = sign;
@@ -131,7 +134,8 @@ async function run(welcome: Welcome): Promise<void> {
   function showReceivers(): void {
     const select = at<HTMLSelectElement>('to');
     const chosen = select.value;
-    const options = others().map((id) => new Option(nameOf(id), id));
+    // A tab can have any name, even "everybody".
+    const options = others().map((id) => new Option(`${nameOf(id)} (private)`, id));
     if (chosen && !others().includes(chosen)) options.push(new Option(`${nameOf(chosen)} (not here)`, chosen));
     fill(select, [new Option('everybody', ''), ...options]);
     select.value = chosen;

@@ -3,6 +3,8 @@ import type { ClusterEvent } from 'isogossip';
 import type { Welcome } from './control.js';
 import type { Person, State } from './people.js';
 
+const LIST = new Intl.ListFormat('en-GB');
+
 /** A line of the log: its sign and its words. */
 export type Line = readonly [sign: State | 'note', text: string];
 
@@ -92,7 +94,7 @@ export function adviceFor(
 ): string {
   if (!running) return 'All servers have exited. Run npm start again, and open the URL that it prints.';
   const stopped = servers.filter(({ name }) => !running.includes(name));
-  const restart = `Restart ${stopped.map(({ name }) => name).join(' and ')}.`;
+  const restart = `Restart ${LIST.format(stopped.map(({ name }) => name))}.`;
   if (servers.every((server) => !server.gateway || stopped.includes(server)))
     return `No gateway is running. ${restart}`;
   if (hasLeader || stopped.length === 0) return '';

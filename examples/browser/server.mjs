@@ -62,8 +62,8 @@ const server = await startServer({
   ],
 });
 const { cluster } = server;
-cluster.on('joined', ({ member }) => console.log(`${member.metadata.name} is here`));
-cluster.on('left', ({ member }) => console.log(`${member.metadata.name} has left`));
+cluster.on('joined', ({ member }) => console.log(`${member.user ?? member.metadata.name} is here`));
+cluster.on('left', ({ member }) => console.log(`${member.user ?? member.metadata.name} has left`));
 cluster.handle(title, () => 'the server');
 
 const http = createServer(withShutdown(server, servePage));

@@ -76,6 +76,13 @@ spec:
             - name: key
               mountPath: /run/secrets/shop
               readOnly: true
+          # A server listens once its stores have their data. The other probes begin then.
+          startupProbe:
+            httpGet:
+              path: /gossip/live
+              port: http
+            periodSeconds: 2
+            failureThreshold: 150
           readinessProbe:
             httpGet:
               path: /gossip/ready

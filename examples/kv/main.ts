@@ -2,11 +2,11 @@
 import { createStore } from 'isogossip/store';
 import { start } from '../common/member.ts';
 import { type Command, terminal } from '../common/terminal.ts';
-import { shareWithGo } from './go-twin.ts';
 
 const cluster = await start();
 const store = await createStore(cluster);
-shareWithGo(cluster, store);
+// It opens with the data that the others already have.
+for (const [key, value] of store.entries()) console.log(`${key} is now ${value}`);
 store.watch({ prefix: '' }, ({ key, value }) => {
   console.log(value === undefined ? `${key} was deleted` : `${key} is now ${value}`);
 });

@@ -10,7 +10,7 @@ election.on('elected', ({ token }) => console.log(`I am the leader, with token $
 election.on('lost', ({ token }) => console.log(`I am no longer the leader (token ${token})`));
 election.on('change', ({ leader }) => console.log(leader ? `the leader is ${leader.name}` : 'there is no leader'));
 
-// Go peers run their own election among the members with this metadata. Print its result.
+// Go peers run their own election among the members with this metadata. Vote in it, and print its result.
 const go = followGoLeader(cluster, { eligible: ({ metadata }) => metadata.dc === 'development' });
 go.on('change', ({ leader }) => console.log(`Go peers follow ${leader?.member.id ?? 'nobody'}`));
 

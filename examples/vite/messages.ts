@@ -1,4 +1,4 @@
-// Pages, the server and the services share these types. Each receiver checks the data against its schema.
+// Pages, the server and the services share these types. Senders and receivers check the data against its schema.
 import { defineMessage, defineRequest } from 'isogossip';
 import * as z from 'zod';
 

@@ -66,10 +66,10 @@ export class Discovery {
   #earlier: ReadonlySet<string> | undefined;
   #failure: GossipError | undefined;
   #missing = new Map<string, Missing>();
-  #onRenewed = () => {};
-  readonly #firstRenewal = new Promise<void>((resolve) => {
-    this.#onRenewed = resolve;
-  });
+  /** Why this member can never reach some of them. */
+  #mismatch: string | undefined;
+  #isMismatchLogged = false;
+  readonly #firstRenewal = Promise.withResolvers<void>();
   #closing: Promise<void> | undefined;
 
   constructor(private readonly connection: BackendConnection) {}
@@ -84,13 +84,18 @@ export class Discovery {
       drain: () => this.#entries && sleep(connection.clock, LAST_JOIN_MS, { work: this.#lastJoin(cluster) }),
     });
     cluster.shell.status.include(() => (this.#entries ? this.#problems(cluster) : []));
-    setRegister(cluster, { seed: BACKEND_SEED, newcomers: () => this.#newcomers(cluster) });
+    setRegister(cluster, {
+      seed: BACKEND_SEED,
+      isRead: () => !!this.#entries,
+      newcomers: () => this.#newcomers(cluster),
+      mismatch: () => this.#mismatch,
+    });
     void this.#run(cluster);
   }
 
   /** The entries as of the latest renewal, so that retries of the seed cost the backend nothing. */
   async list(): Promise<readonly Registration[]> {
-    await this.#firstRenewal;
+    await this.#firstRenewal.promise;
     if (!this.#entries) throw this.#failure;
     // These have registered since. During an outage, their absence would mean that they have ended.
     const newer = this.#cluster ? onRelay(this.#cluster).filter(({ id }) => !this.#met.has(id)) : [];
@@ -130,17 +135,18 @@ export class Discovery {
         this.#earlier ??= new Set(entries.map(({ id }) => id));
         this.#entries = [entryOf(cluster), ...entries.filter(({ id }) => id !== cluster.id)];
         this.#findMissing(cluster, entries);
+        this.#findMismatch(cluster);
         // Joins have failed with the connection, and the seed's own retry may be seconds away. It also follows if this
         // fails. `cluster.join()` would make a member that is alone unready meanwhile.
         if (isLate || (previous?.aborted && this.#missing.size > 0))
           cluster.shell.input({ type: 'join', addresses: [BACKEND_SEED], ref: 0 });
         previous = connection.ended;
-        this.#onRenewed();
+        this.#firstRenewal.resolve();
         // A backend that has closed the connection may have restarted without the entry.
         await sleep(connection.clock, RENEW_MS, { signals: [closed, connection.ended] });
       } catch (error) {
         this.#failure = toGossipError(error, 'ERR_UNREACHABLE');
-        this.#onRenewed();
+        this.#firstRenewal.resolve();
         await sleep(connection.clock, RETRY_MS, { signals: [closed] });
       }
     }
@@ -180,6 +186,26 @@ export class Discovery {
       const fix = 'give all replicas the same settings, and let them reach each other';
       missing.problem ??= `the member at ${address} is registered at the backend, but cannot be reached; ${fix}`;
     }
+  }
+
+  /**
+   * The addresses prove this mistake, so a script that ends after one call hears of it too. A member with a port logs
+   * it only when the entry of a crashed member would have expired, because it may be that member's corrected successor.
+   */
+  #findMismatch(cluster: Cluster): void {
+    const isRelayed = isRelayAddress(cluster.address);
+    const other = [...this.#missing.values()].find(({ address }) => isRelayAddress(address) !== isRelayed);
+    const [relayed, direct] = isRelayed
+      ? ['this member', `the member at ${other?.address}`]
+      : ['another member', 'this one'];
+    const text =
+      other &&
+      `${relayed} uses the backend's relay, and ${direct} has a port, so they cannot reach each other; ` +
+        'set ISOGOSSIP_BIND on all members of this backend, also on workers and scripts, where :0 picks a free port';
+    const isCertain = other && (isRelayed || this.connection.clock.now() - other.sinceMs >= ENTRY_MS);
+    if (text && isCertain && !this.#isMismatchLogged) cluster.logger.error(text);
+    this.#isMismatchLogged = !!other && (this.#isMismatchLogged || !!isCertain);
+    this.#mismatch = text;
   }
 
   async #checkKey(cluster: Cluster, missing: Missing): Promise<void> {

@@ -37,6 +37,8 @@ const FIXES: readonly Fix[] = [
 
 /** The settings that lose acknowledged writes when they are off. The role or the URL may set the second. */
 const SAVING = ['fsync', 'synchronous_commit'];
+/** Only Neon has this setting. It always runs with `fsync=off`, because its storage servers save the writes. */
+const NEON = 'neon.timeline_id';
 
 /** Whether a row ends with a tail. The arguments are placeholders. */
 const hasTail = (length: string, hash: string) =>
@@ -186,9 +188,9 @@ async function connect(url: ServerUrl, driver: PostgresDriver, options: ConnectO
     ...records,
     ...postgresLogs((statement, values) => run(statement, values, 'logs')),
     async checkSaving() {
-      const text = `select ${SAVING.map((name) => `current_setting('${name}', true) as ${name}`).join(', ')}`;
-      const [row] = await inOrder(() => query(text)).catch((): Row[] => []);
-      const off = SAVING.filter((name) => row?.[name] === 'off');
+      const columns = [...SAVING, NEON].map((name) => `current_setting('${name}', true) as "${name}"`);
+      const [row] = await inOrder(() => query(`select ${columns.join(', ')}`)).catch((): Row[] => []);
+      const off = SAVING.filter((name) => row?.[name] === 'off' && !(name === 'fsync' && row[NEON]));
       const cause = off.map((name) => `Postgres has ${name}=off. Set it to on`).join('. ');
       return cause ? { cause, isLossy: false } : undefined;
     },

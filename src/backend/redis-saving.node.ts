@@ -5,9 +5,12 @@ import type { SavingRisk } from './backend.js';
 const SETTINGS = ['appendonly', 'appendfsync', 'no-appendfsync-on-rewrite', 'maxmemory', 'maxmemory-policy'] as const;
 type Settings = Partial<Record<(typeof SETTINGS)[number], string | undefined>>;
 
-/** With a restart alone, Redis would ignore its snapshot. */
+/** For a server that forbids `CONFIG`. ElastiCache and Memorystore for Redis have no append-only file at all. */
+const HOSTED = "the append-only file (AOF) in your provider's settings. If it has none, use Postgres as the backend";
+/** With a restart alone, Redis would ignore its snapshot. Only a write would show whether `CONFIG SET` is allowed. */
 const TURN_ON =
-  'Run CONFIG SET appendonly yes first, or Redis restarts empty. Then set appendonly yes and appendfsync always in its configuration';
+  'Run CONFIG SET appendonly yes first, or Redis restarts empty. Then set appendonly yes and appendfsync always in its configuration. ' +
+  `If that command is forbidden, turn on ${HOSTED}`;
 
 /**
  * @internal Connects and closes `client`. It must serve nothing else, because a proxy may close the connection, or stay
@@ -45,7 +48,7 @@ function judge(info: string, settings: Settings): SavingRisk | undefined {
   const policy = field('maxmemory_policy') ?? settings['maxmemory-policy'] ?? '';
   const evicts = policy.startsWith('allkeys-') && (field('maxmemory') ?? settings.maxmemory) !== '0';
   const cause = [
-    lacksFile ? `Redis has appendonly no. ${TURN_ON}` : flushRisk(settings),
+    lacksFile ? `Redis has appendonly no. ${settings.appendonly ? TURN_ON : `Turn on ${HOSTED}`}` : flushRisk(settings),
     evicts && `Redis has maxmemory-policy ${policy}, which can evict a whole store. Set it to noeviction`,
   ]
     .filter(Boolean)

@@ -57,7 +57,7 @@ const OUTDATED = 'outdated/';
 /**
  * A record's field `run` names the run of Redis that wrote it. Without an append-only file, a record of another run comes
  * from a snapshot. It then has another version, so a write that expects the earlier one fails. Each command checks this,
- * because a proxy may keep a connection open through a restart. A write of 0.9.0 leaves the field as it is.
+ * because a proxy may keep a connection open through a restart. Records stored before 0.10.0 lack the field.
  */
 const VERSION = `local function info(part) return tostring(redis.pcall('info', part)) end
 local run, was = info('server'):match('run_id:(%x+)'), redis.call('hget', KEYS[1], 'run')

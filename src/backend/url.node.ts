@@ -33,6 +33,11 @@ export interface ServerUrl {
 
 const SSL_MODES = ['disable', 'allow', 'prefer', 'no-verify', 'require', 'verify-ca', 'verify-full'];
 const VARIABLE = /^(\$[{(]{0,2} ?[A-Za-z_][\w.]* ?[)}]{0,2}|%[A-Z_]{3,}%)([/\\]|$)/;
+/**
+ * Credentials that also read as a whole URL and the start of a comment, whose @ would send the password to another host.
+ * `app:a #b` does not, because `a` is no port.
+ */
+const URL_AND_COMMENT = /^(.*@.*|(\[.*\]|[^:\s]+)(:\d+)?([/?].*)?)(\s+#|#.*(\s|:\/\/)|\s(;|\/\/)|;\s)/s;
 const UNEXPANDED = 'contains a variable that was not expanded. Set it to the value itself, or set it in a shell';
 
 const invalid = (source: string, text: string): GossipError => new GossipError('ERR_OPTION', `${source} ${text}`);
@@ -93,6 +98,10 @@ export function readServerUrl(value: string, source: string, kind: 'postgres' | 
   // The credentials end at the last @, so a password needs no escapes.
   const [, scheme = '', credentials = '', server = '', path = '', query = ''] =
     /^(\w+):\/\/(?:(.*)@)?([^/?]*)\/?([^?]*)\??(.*)$/s.exec(unquote(value)) ?? [];
+  if (URL_AND_COMMENT.test(credentials)) {
+    const fix = 'Move a comment to a line of its own, and in a password write a space as %20 and # as %23';
+    throw invalid(source, `is ambiguous, because it has an @ after what may be a comment. ${fix}`);
+  }
   if (/\?[\w.-]+=/.test(credentials)) {
     throw invalid(source, 'is ambiguous. Write ? in a password as %3F, and @ in a parameter as %40');
   }

@@ -194,7 +194,7 @@ export const CORE_METRICS = {
   leafOverSize: count('message', 'Messages and responses from leaf members above the gateway size limit'),
   leafMessagesWithheld: count(
     'message',
-    'Messages that this gateway withheld from a leaf member because of their type',
+    'Messages that this gateway withheld from a browser because of their type or its scope',
   ),
   leafMessagesRepeated: count(
     'message',

@@ -1,5 +1,5 @@
 /** The steps of replacing a file durably, for stores, voters and remembered peers. */
-import fs, { fdatasync, fstatSync, fsync, statSync } from 'node:fs';
+import { fchownSync, fdatasync, fstatSync, fsync, statSync } from 'node:fs';
 import { type FileHandle, open as openHandle, readlink, realpath, rename, rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -29,11 +29,10 @@ export function copyOwner(path: string, descriptor: number): void {
   try {
     const [old, fresh] = [statSync(path), fstatSync(descriptor)];
     // Any member of the group may set the group, but only root may set the owner.
-    if (old.gid !== fresh.gid) fs.fchownSync(descriptor, fresh.uid, old.gid);
-    if (old.uid !== fresh.uid) fs.fchownSync(descriptor, old.uid, old.gid);
+    if (old.gid !== fresh.gid) fchownSync(descriptor, fresh.uid, old.gid);
+    if (old.uid !== fresh.uid) fchownSync(descriptor, old.uid, old.gid);
   } catch {
-    // There is no such file yet, or the process or the file system does not allow it. Older versions of Deno
-    // lack `fchownSync`, so an import by name would keep this module from loading.
+    // There is no such file yet, or the process or the file system does not allow it.
   }
 }
 

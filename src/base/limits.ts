@@ -21,7 +21,10 @@ export interface Limits {
   decompressedBytesMax: number;
   /** The deepest nesting of values for the default codec. Other codecs have their own option. Default: 64. */
   depthMax: number;
-  /** Members in the member table, including this one and dead ones. Default: 40,000. */
+  /**
+   * Servers in the member table, and as many leaves. They count separately, so leaves never take a
+   * server's place. This member and dead ones count too. Default: 40,000.
+   */
   membersMax: number;
   /** Joining members whose address is being verified at the same time. Default: 256. */
   pendingContactsMax: number;
@@ -30,9 +33,9 @@ export interface Limits {
   /** Requests of the application that wait for a response. Default: 10,000. */
   pendingRequestsMax: number;
   /**
-   * Requests that the application's handlers process at the same time (up to 256 MiB in all). It
-   * also limits the broadcasts that the schema of one handler checks at the same time; up to 64 MiB
-   * wait for their turn. Default: 1,000.
+   * Requests that the application's handlers process at the same time (up to 256 MiB in all). Streams
+   * that were opened with `group` count too. It also limits the broadcasts that the schema of one
+   * handler checks at the same time; up to 64 MiB wait for their turn. Default: 1,000.
    */
   incomingRequestsMax: number;
   /** The encoded size of one member's metadata. Default: 64 KiB. */
@@ -61,6 +64,11 @@ export interface Limits {
   connectionsMax: number;
   /** Events that an `events()` iterator may fall behind before it skips obsolete ones. Default: 10,000. */
   eventQueueMax: number;
+}
+
+/** The most rows of a member table: `membersMax` servers, and as many leaves. */
+export function rowsMax({ membersMax }: Pick<Limits, 'membersMax'>): number {
+  return 2 * membersMax;
 }
 
 /** The default value of each of the {@link Limits}. */

@@ -1,16 +1,27 @@
 /**
  * Counts the application's asynchronous handlers, so that `leave()` can wait for them. A handler may never return, or
- * await `leave()` itself. So the wait is short, and also ends when a test has frozen the timers.
+ * await `leave()` itself. So the wait is limited, and also ends when a test has frozen the timers.
  */
 import type { Clock } from './clock.js';
 import { sleep } from './deadline.js';
 import { unlessFrozen } from './frozen-timers.js';
 
+/** The length of the wait from which the check for frozen timers takes its times. */
+const FROZEN_MS = 1000;
+
 export class RunningHandlers {
-  /** Whoever raises it calls {@link ended} later. */
-  count = 0;
+  /** Those that began before the abort step of `leave()`, and those of a gateway's events. */
+  readonly early = new HandlerCount();
+  /** Counts a handler that begins now. The abort step of a full member replaces it. */
+  current = this.early;
   /** A handler during whose call this changes has called `leave()`, and is not counted. */
   leaveCalls = 0;
+}
+
+/** Handlers that share one wait. */
+export class HandlerCount {
+  /** Whoever raises it calls {@link ended} later. */
+  count = 0;
   #onIdle: ((isIdle: boolean) => void) | undefined;
 
   readonly ended = (): void => {
@@ -35,7 +46,7 @@ export class RunningHandlers {
         const endMs = clock.now() + leftMs;
         const idle = new Promise<boolean>((resolve) => (this.#onIdle = resolve));
         const ended = sleep(clock, leftMs, { work: idle, signals: [closed] });
-        await unlessFrozen(clock, ended, totalMs);
+        await unlessFrozen(clock, ended, FROZEN_MS);
         this.#onIdle?.(false);
         // The end of a schema check starts its handler.
         leftMs = (await ended) ? endMs - clock.now() : 0;

@@ -19,7 +19,7 @@ export class Subscribers {
    */
   constructor(
     private readonly owner: { failed(error: unknown, key: string | number, index: number): void },
-    private readonly running?: RunningHandlers,
+    private readonly running?: Pick<RunningHandlers, 'current' | 'leaveCalls'>,
   ) {}
 
   #of(key: string | number) {
@@ -70,7 +70,7 @@ export class Subscribers {
         const result = handler(value as never);
         // Only an object can be a promise, and creating one for each message would be slow.
         if (typeof result !== 'object' || !result) return;
-        const running = 'then' in result && this.running?.leaveCalls === leaveCalls ? this.running : undefined;
+        const running = 'then' in result && this.running?.leaveCalls === leaveCalls ? this.running?.current : undefined;
         Promise.resolve(result).then(running?.ended, (error) => {
           running?.ended();
           this.owner.failed(error, key, index);

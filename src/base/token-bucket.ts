@@ -4,7 +4,7 @@ export class TokenBucket {
   #atMs = Number.NEGATIVE_INFINITY;
 
   constructor(
-    private readonly perS: number,
+    public perS: number,
     private readonly capacity = perS,
   ) {
     this.#tokens = capacity;

@@ -1,17 +1,18 @@
 /**
- * AES-GCM: synchronous on `node:crypto` in Node and Bun, and asynchronous on WebCrypto elsewhere. This is the WebCrypto
+ * AES-GCM: synchronous on `node:crypto` in Node, Bun and Deno, and asynchronous on WebCrypto elsewhere. This is the WebCrypto
  * version, which is several times slower. Both use the Go library's format: `[nonce 12][ciphertext][tag 16]`.
  */
 import { GossipError, toGossipError } from '../base/errors.js';
 import type { KeyedCipher } from './cipher.js';
+import { GCM, NONCE_BYTES, Nonces } from './gcm.js';
 import { createKeyring } from './keyring.js';
 
 /**
  * Creates the AES-GCM cipher, with keys of 128, 192 or 256 bits. Chromium does not support 192-bit keys:
  * there such a key decrypts nothing. If it is the first key, encryption, `join()` and a start with `join` fail with `ERR_KEY`.
  *
- * Nonces are random, so one key is safe for 2^32 packets across the whole cluster. Members log a warning
- * when about half of that number has been used.
+ * Nonces count up from a random start, so one key is safe for 2^40 packets across the whole cluster, or 2^32 with
+ * Go peers. Members log a warning when about half of that number has been used.
  *
  * @param keys - 16, 24 or 32 bytes each. The first key encrypts, and all keys decrypt. They are copied.
  * @throws GossipError `ERR_KEY` if there is no key, or a key has the wrong size.
@@ -24,8 +25,7 @@ import { createKeyring } from './keyring.js';
  * ```
  */
 export function aesGcm(keys: readonly Uint8Array[]): KeyedCipher {
-  const NONCE_BYTES = 12;
-  const TAG_BYTES = 16;
+  const nonces = new Nonces(() => Date.now());
   const { keyring, sealing, entries } = createKeyring(keys, {
     cipher: 'aes-gcm',
     keyBytes: [16, 24, 32],
@@ -45,16 +45,13 @@ export function aesGcm(keys: readonly Uint8Array[]): KeyedCipher {
       return call;
     };
   return {
-    name: 'aes-gcm',
-    overheadBytes: NONCE_BYTES + TAG_BYTES,
-    // Source: NIST SP 800-38D, 8.3, for random nonces of 96 bits.
-    sealsMax: 2 ** 32,
+    ...GCM,
     keyring,
     webCryptoState: { check: async () => entries()[0]?.prepared.load(), running },
     seal: tracked(async (plaintext, associatedData) => {
       // Read before the first await, so that a later key change does not affect this call.
-      const prepared = sealing();
-      const iv = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
+      const prepared = sealing(plaintext);
+      const iv = nonces.next().slice();
       const how = parameters(iv, associatedData);
       const input = owned(plaintext, !!prepared.imported);
       const key = prepared.imported ?? (await prepared.load());

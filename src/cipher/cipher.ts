@@ -16,8 +16,12 @@ export interface Cipher {
   readonly keyring: Keyring;
   /** The number of packets that the whole cluster can safely encrypt with one key. Default: no limit. */
   readonly sealsMax?: number;
+  /** @internal That number while a Go peer is a member, because it draws each nonce at random. */
+  readonly randomSealsMax?: number;
+  /** @internal The limit for the sum of all members' {@link Keyring.blocks}. */
+  readonly blocksMax?: number;
   /**
-   * Encrypts with the primary key and a new random nonce.
+   * Encrypts with the primary key and a new nonce.
    * @param associatedData - authenticated, but neither encrypted nor included in the result. May be empty.
    */
   seal(plaintext: Uint8Array, associatedData: Uint8Array): Uint8Array | Promise<Uint8Array>;
@@ -65,6 +69,8 @@ export interface Keyring {
   replace?(keys: readonly Uint8Array[]): void;
   /** The number of packets that this process has encrypted with the primary key. */
   readonly sealed?: number;
+  /** @internal The size of those packets, in blocks of 16 bytes. */
+  readonly blocks?: number;
   /** Returns a hash of 16 hexadecimal digits for each key, the primary key first. They are safe to show. */
   fingerprints?(): Promise<string[]>;
 }

@@ -11,6 +11,8 @@ interface RingEntry<T> {
   readonly prepared: T;
   /** The number of packets that this process has encrypted with the key. */
   sealed: number;
+  /** The blocks of 16 bytes in them, and one for each packet's tag. */
+  blocks: number;
 }
 
 /** A cipher's requirements for its keys. */
@@ -27,7 +29,7 @@ export interface KeyringOptions<T> {
 export interface KeyringParts<T> {
   keyring: Required<Keyring>;
   /** Returns the primary key, and counts one encrypted packet. */
-  sealing: () => T;
+  sealing: (plaintext: Uint8Array) => T;
   /** Returns the entries, primary key first. The array is never empty and never mutated, so it is safe to iterate. */
   entries: () => readonly RingEntry<T>[];
 }
@@ -56,6 +58,7 @@ export function createKeyring<T>(keys: readonly Uint8Array[], options: KeyringOp
         text,
         prepared: options.prepare(new Uint8Array(key)),
         sealed: 0,
+        blocks: 0,
       }
     );
   };
@@ -66,6 +69,9 @@ export function createKeyring<T>(keys: readonly Uint8Array[], options: KeyringOp
     },
     get sealed() {
       return entries[0]?.sealed ?? 0;
+    },
+    get blocks() {
+      return entries[0]?.blocks ?? 0;
     },
     fingerprints: () => Promise.all(entries.map(({ text }) => fingerprint(text))),
     add(key) {
@@ -89,9 +95,10 @@ export function createKeyring<T>(keys: readonly Uint8Array[], options: KeyringOp
   keyring.replace(keys);
   return {
     keyring,
-    sealing: () => {
+    sealing: ({ length }) => {
       const [entry] = entries as readonly [RingEntry<T>];
       entry.sealed++;
+      entry.blocks += Math.ceil(length / 16) + 1;
       return entry.prepared;
     },
     entries: () => entries,

@@ -38,7 +38,7 @@ export function secretbox(keys: readonly Uint8Array[]): KeyedCipher {
     overheadBytes: NONCE_BYTES + nacl.secretbox.overheadLength + ASSOCIATED_BYTES,
     keyring,
     seal(plaintext, associatedData) {
-      const prepared = sealing();
+      const prepared = sealing(plaintext);
       const nonce = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
       const box = nacl.secretbox(joined(associatedData, plaintext), nonce, prepared);
       return joined(nonce, box);

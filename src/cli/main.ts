@@ -10,7 +10,7 @@ import { printable } from '../base/line-logger.js';
 import { checkLoopbackNames } from '../cluster/loopback-names.node.js';
 import { createGateway } from '../gateway/gateway.js';
 import { createCluster, defineRequest, GossipError } from '../index.js';
-import { readVariable, VARIABLES } from '../server/environment.node.js';
+import { readUnchecked, VARIABLES } from '../server/environment.node.js';
 import { forShell, helpText, type MemberArgs, readArgs } from './args.js';
 import { clusterOptions, gatewayOptions } from './cluster-options.js';
 import { commandList, runCommand } from './command.js';
@@ -45,10 +45,7 @@ async function member(args: MemberArgs): Promise<void> {
   const front = args.json
     ? createJsonFront({ input: stdin, output: stdout, errors: stderr })
     : createPersonFront(stdout, stderr);
-  let stop = () => {};
-  const stopping = new Promise<void>((resolve) => {
-    stop = resolve;
-  });
+  const { promise: stopping, resolve: stop } = Promise.withResolvers<void>();
   const signals = ['SIGTERM', 'SIGINT', 'SIGHUP'] as const;
   // The first signal makes the member leave, which may take a while. A second one kills the process.
   const onSignal = () => {
@@ -66,7 +63,7 @@ async function member(args: MemberArgs): Promise<void> {
     const read = () => (readArgs(process.argv.slice(2), process.env) as MemberArgs).keys;
     followKeys(args.keyFile, args.cipher, read, options.cipher.keyring, front.logger);
   }
-  if (args.join.length === 0 && readVariable(process.env, 'backend')) {
+  if (args.join.length === 0 && readUnchecked(process.env, 'backend')) {
     const fix = 'pass --join with a member that has a port, or run "isogossip members" to list the replicas';
     front.logger.warn(`this command ignores ${VARIABLES.backend}, so it starts a cluster of its own; ${fix}`);
   }

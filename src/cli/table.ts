@@ -1,15 +1,16 @@
 /** Formats the members as a table of text. It needs no terminal, so tests can check it. */
+import { styleText } from 'node:util';
 import { printable } from '../base/line-logger.js';
 import type { Member } from '../index.js';
 import { toJson } from './values.js';
 
 /** By state: a sign that needs no colour, and one of the sixteen basic colours. */
-const LOOKS: Record<Member['state'], { sign: string; colour: number }> = {
-  alive: { sign: '●', colour: 32 },
-  suspect: { sign: '?', colour: 33 },
-  dead: { sign: '✗', colour: 31 },
-  leaving: { sign: '↓', colour: 36 },
-  removed: { sign: '-', colour: 90 },
+const LOOKS: Record<Member['state'], { sign: string; colour: Parameters<typeof styleText>[0] }> = {
+  alive: { sign: '●', colour: 'green' },
+  suspect: { sign: '?', colour: 'yellow' },
+  dead: { sign: '✗', colour: 'red' },
+  leaving: { sign: '↓', colour: 'cyan' },
+  removed: { sign: '-', colour: 'gray' },
 };
 
 /** The space for a table. */
@@ -24,7 +25,7 @@ export interface TableSpace {
 export function stateText(state: Member['state'], colour: boolean): string {
   const look = LOOKS[state];
   const text = `${look.sign} ${state}`.padEnd(9);
-  return colour ? `\u001b[${look.colour}m${text}\u001b[0m` : text;
+  return colour ? styleText(look.colour, text, { validateStream: false }) : text;
 }
 
 /** One line for each member: this one first, then the others by state and address. Lines are cut to the width. */

@@ -6,7 +6,7 @@ import type { Clock } from '../base/clock.js';
 import { sleep } from '../base/deadline.js';
 import { GossipError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
-import type { RunningHandlers } from '../base/running-handlers.js';
+import { HandlerCount, type RunningHandlers } from '../base/running-handlers.js';
 
 /** The default timeout of `leave()`. Kubernetes kills a process 30 s after SIGTERM. */
 export const LEAVE_MS = 25_000;
@@ -31,7 +31,7 @@ export interface DrainTimes {
   readonly moveAllMs: number;
   /** A gateway stops waiting for them. */
   readonly movedMs: number;
-  /** The signals of jobs abort. */
+  /** The signals of jobs abort. Early handlers get as long, from the abort step. */
   readonly jobsMs: number;
   /** The signals of streams abort. */
   readonly streamsMs: number;
@@ -108,12 +108,14 @@ interface Leaver {
   /** Ends every wait, and skips the remaining steps. */
   readonly closed: AbortSignal;
   readonly handlers: RunningHandlers;
+  readonly isLeaf: boolean;
   parts(): LeaveSteps[];
   /** Calls the handlers of the messages that have arrived. */
   catchUp(): Work;
 }
 
-function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, timeoutMs: number): Generator<Work> {
+function* steps(member: Leaver, timeoutMs: number): Generator<Work> {
+  const { clock, logger, closed, parts, handlers, catchUp, isLeaf } = member;
   const startMs = clock.now();
   const times = drainTimes(timeoutMs);
   const now = () => clock.now() - startMs;
@@ -147,6 +149,10 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
 
   // 2. Abort: signals abort, and callbacks save.
   const savingMs = deadline(Math.min(CLOSE_MS, timeoutMs));
+  const earlyMs = isLeaf ? 0 : Math.min(times.endMs, now() + times.jobsMs);
+  // A busy worker always runs some handler, so later ones must not extend the long wait.
+  const later = new HandlerCount();
+  if (!isLeaf) handlers.current = later;
   const saving = all((one) => one.abort?.());
   const cancelHandOver = clock.schedule(BRIEF_MS, () => all((one) => void one.handOver?.()));
   const passing: Work[] = [];
@@ -174,27 +180,37 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
   const handlersMs = deadline(Math.min(BRIEF_MS, timeoutMs / 10));
   yield until(savingMs, [...saving, ...passing]);
   yield until(callbacksMs, late);
-  cancelHandOver();
-  const handlersWaiter = () => handlers.waiter(clock, BRIEF_MS, startMs + handlersMs, closed);
+  const handlersWaiter = () => {
+    const waits = [
+      handlers.early.waiter(clock, Math.max(BRIEF_MS, earlyMs - now()), startMs + handlersMs, closed),
+      later.waiter(clock, BRIEF_MS, startMs + handlersMs, closed),
+    ];
+    return function* () {
+      for (const wait of waits) yield wait();
+    };
+  };
   let waitForHandlers = handlersWaiter();
-  yield waitForHandlers();
+  yield* waitForHandlers();
+  cancelHandOver();
+  // Handlers may have used up the timeout.
+  const resignMs = Math.max(callbacksMs, Math.min(now(), times.endMs) + Math.min(CLOSE_MS, timeoutMs));
   // A handler may have spent its time in a release that still waits for the stores.
   if (all((one) => one.passOn?.()).some(Boolean)) waitForHandlers = handlersWaiter();
   const resigning = all((one) => one.resign?.());
   const resignedMs = now();
   const passingOn = all((one) => one.passOn?.());
-  yield until(callbacksMs, passingOn);
+  yield until(resignMs, passingOn);
   // The stores have used this time for their handover, so it does not extend their deadline.
   const handedOverMs = now() - resignedMs;
-  yield until(callbacksMs, resigning);
-  yield waitForHandlers();
+  yield until(resignMs, resigning);
+  yield* waitForHandlers();
 
   // 3. Close: all modules close together. Messages still arrive meanwhile.
   const closeMs = Math.max(timeoutMs, Math.min(now() - handedOverMs, timeoutMs) + Math.min(CLOSE_MS, timeoutMs));
   const closedMs = Math.max(closeMs, deadline(Math.min(BRIEF_MS, timeoutMs / 2)));
   const closing = all((one) => one.finish?.(closedMs - now()));
   yield until(closedMs, closing);
-  yield waitForHandlers();
+  yield* waitForHandlers();
   const flushedMs = deadline(Math.min(BRIEF_MS, timeoutMs));
   const flush = () => all((one) => one.flush?.());
   yield until(flushedMs, flush());
@@ -203,8 +219,9 @@ function* steps({ clock, logger, closed, parts, handlers, catchUp }: Leaver, tim
     yield until(flushedMs, [catchUp()]);
     yield until(flushedMs, flush());
   }
-  if (handlers.count > 0 && !closed.aborted)
-    logger.warn('leave() abandoned handlers that were still running', { handlers: handlers.count });
+  const abandoned = handlers.early.count + later.count;
+  if (abandoned > 0 && !closed.aborted)
+    logger.warn('leave() abandoned handlers that were still running', { handlers: abandoned });
 }
 
 /** Runs the steps. @returns `undefined` if none had to wait, so that an idle member closes synchronously. */

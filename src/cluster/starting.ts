@@ -1,4 +1,5 @@
 /** A member is *starting* until shortly after its join. Only then can a module make it wait before it is ready. */
+import type { Member } from './events.js';
 import type { Shell } from './shell.js';
 
 /** How long after its join a member is starting. Source: guess, above the time in which a program opens its modules. */
@@ -23,6 +24,26 @@ function sinceJoinMs({ options, status }: Shell): number {
 
 export function isStarting(shell: Shell): boolean {
   return sinceJoinMs(shell) < STARTING_MS;
+}
+
+/** The names of other servers' stores that are remembered. Source: guess. */
+const STORES_MAX = 1000;
+
+/**
+ * The response to a comparison of a store that is not open. A leaf that waits for the data would take `null` to mean
+ * that there is none, so it gets the empty map for "not yet" while this server may be about to open the store. If another
+ * server may save the store, the leaf must wait for that one, because its data outlasts its absence.
+ */
+export function respondWithoutStore(shell: Shell, comparison: unknown, from: Member): object | null {
+  // A gateway replaces the `l` of a leaf that may only read with `ro`.
+  const { n, l, ro, v } = Object(comparison);
+  shell.storesElsewhere ??= new Set();
+  const names = shell.storesElsewhere;
+  if (!from.via && !v && typeof n === 'string') names.add(n);
+  if (names.size > STORES_MAX) names.delete(names.values().next().value as string);
+  if (from.via && l && names.has(n)) return { o: 'elsewhere' };
+  const mayOpen = shell.options.keepsStores && (isStarting(shell) || shell.openingStores);
+  return from.via && (l ?? ro) && mayOpen && !shell.options.transport.gateways ? {} : null;
 }
 
 /** The waits that have not ended. They are stored on the member, which the ESM and CommonJS copies share. */

@@ -1,7 +1,7 @@
 /** Implements `cluster.waitFor`: waits until enough members are alive. */
 import { sleep } from '../base/deadline.js';
 import { GossipError } from '../base/errors.js';
-import { readOptions } from '../base/read-options.js';
+import { checkSelector, readOptions } from '../base/read-options.js';
 import type { Member } from './events.js';
 import type { Shell } from './shell.js';
 
@@ -20,6 +20,7 @@ export interface WaitForOptions {
 export async function waitFor(shell: Shell, options: WaitForOptions): Promise<Member[]> {
   const kinds = { members: 'positive', tag: 'text', timeoutMs: 'positive', signal: 'signal' } as const;
   const { members, tag, timeoutMs = 30_000, signal } = readOptions(options, kinds);
+  checkSelector(options, 'tag');
   if (!Number.isInteger(members)) throw new GossipError('ERR_OPTION', 'option members must be a whole number');
   const { closing, subscribers } = shell;
   const { clock } = shell.options;

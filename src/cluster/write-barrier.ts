@@ -4,6 +4,8 @@
  * | when | what happens |
  * |---|---|
  * | Before it passes on | {@link WriteBarrier.wait}: the stores save or send their writes. Signals do not wait for this |
+ * | Before a cancelled holder passes it on | {@link WriteBarrier.saved}: durable writes that it has abandoned are saved |
+ * | Before `close()` or `leave()` passes it on | {@link WriteBarrier.giveUp}: durable writes are saved while the lease lasts |
  * | Before the next holder starts | {@link WriteBarrier.catchUp}: its durable stores read their logs |
  * | When it is taken from its holder | {@link WriteBarrier.fence}: durable writes that are saved too late reject |
  */
@@ -13,7 +15,7 @@ import { unlessFrozen } from '../base/frozen-timers.js';
 import { afterTurn } from '../base/turns.js';
 import { BRIEF_MS } from './shutdown.js';
 
-/** An open store. The promises also resolve soon after `signal` aborts, and never reject. */
+/** An open store. The promises also resolve some time after `signal` aborts, and never reject. */
 export interface BarrierStore {
   /**
    * Resolves when the next holder can read what was written so far.
@@ -30,6 +32,9 @@ export interface BarrierStore {
  * end of a lock at its holder and at the voters.
  */
 const GRACE = 1 / 20;
+
+/** How long a holder that closes keeps its place for unsaved writes. Source: a write's default timeout. */
+const HOLD_MS = 10_000;
 
 export class WriteBarrier {
   readonly stores = new Set<BarrierStore>();
@@ -84,6 +89,56 @@ export class WriteBarrier {
     return wait;
   }
 
+  /**
+   * Waits until the durable stores have saved the writes so far, or `lost` aborts. After `timeoutMs` it gives up, and
+   * those writes reject. @returns `undefined` if there is nothing to wait for.
+   */
+  saved(timeoutMs: number, lost: AbortSignal): Promise<void> | undefined {
+    const over = new AbortController();
+    const saving = this.#save(over.signal);
+    if (saving.length === 0) return undefined;
+    const signals = [lost, this.member.closed];
+    return sleep(this.clock, timeoutMs, { work: Promise.all(saving), signals }).then((result) => {
+      over.abort();
+      if (!result && !lost.aborted) this.fence();
+    });
+  }
+
+  /**
+   * For a holder that closes, and whose signal aborts now: after {@link wait}, it keeps its place until its durable writes
+   * are saved. They reject only if the lease, {@link HOLD_MS} or the time of `leave()` ends first.
+   * @param remainingMs - how much longer the place is certain to be held.
+   */
+  giveUp(remainingMs: () => number, callbacks?: () => Promise<unknown>): Promise<void> | undefined {
+    const { clock, member } = this;
+    const [untilMs, over] = [clock.now() + HOLD_MS, new AbortController()];
+    const fence = () => {
+      this.#fenced = ++this.#fences;
+    };
+    if (!this.isActive) return void fence();
+    const written = this.wait(callbacks);
+    const hold = async () => {
+      await written;
+      const saving = this.#save(over.signal);
+      const until = { work: Promise.all(saving), signals: [member.closed, this.#late.signal] };
+      const leftMs = () =>
+        until.signals.some(({ aborted }) => aborted) ? 0 : Math.min(remainingMs(), untilMs - clock.now());
+      let isSaved = saving.length === 0;
+      while (!isSaved && leftMs() > 0) isSaved = !!(await sleep(clock, Math.ceil(leftMs()), until));
+      over.abort();
+      if (!isSaved) fence();
+    };
+    return hold();
+  }
+
+  /** A durable store that has closed counts until its last save has ended. */
+  keepUntil(lastSave: Promise<void>): void {
+    const store = { send: () => ended, catchUp: async () => {} };
+    const remove = () => void this.stores.delete(store);
+    const ended = lastSave.then(remove, remove);
+    this.stores.add(store);
+  }
+
   /** Ends all waits after a time. A release that is never sent would block the lock until its session expires. */
   endIn(ms: number): void {
     if (!this.isActive) return;
@@ -130,6 +185,10 @@ export class WriteBarrier {
   beginWrite(): () => boolean {
     const before = this.#fences;
     return () => this.#fenced > before;
+  }
+
+  #save(signal: AbortSignal): Promise<unknown>[] {
+    return [...this.stores].flatMap(({ send, catchUp }) => (catchUp && send(signal, false)) ?? []);
   }
 
   #send(signal: AbortSignal): Promise<unknown> | undefined {

@@ -83,7 +83,7 @@ function keysOfText(bytes: Uint8Array, expansionBytesMax: number): number {
         if (inner === BACKSLASH) escapeAt = at++;
       }
     } else if (code === COLON) {
-      // An integer key may allocate an array of that length. Node.js 24 may mistake an escaped key for an earlier one.
+      // An integer key may allocate an array of that length, and an escape may hide its digits.
       if (isDigit(bytes[stringAt] as number) || escapeAt >= stringAt) return UNUSUAL;
       keys++;
     } else if (code === OPEN_ARRAY || code === OPEN_MAP) containers++;

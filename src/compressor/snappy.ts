@@ -1,6 +1,7 @@
 /**
  * The Snappy block format, which Go peers also use: the original length as a varint, then literals and
- * copies. Implemented from format_description.txt in google/snappy.
+ * copies. It also reads S2, which adds copies that repeat the last offset. Implemented from
+ * format_description.txt in google/snappy, and the description of S2 in klauspost/compress.
  */
 import { GossipError } from '../base/errors.js';
 import { readOptions } from '../base/read-options.js';
@@ -21,12 +22,17 @@ const MATCH_MIN = 4;
 /** The size of the hash table of positions, as a power of two. Source: google/snappy, at most 2^14. */
 const TABLE_BITS_MIN = 8;
 const TABLE_BITS_MAX = 14;
-/** At most, 3 bytes expand to 64. A declared length above this ratio is rejected before allocating. */
-const EXPANSION_MAX = 22;
+/**
+ * In Snappy, 3 bytes expand to at most 64, but in S2, 5 bytes expand to 16 MiB. A block that declares more than this
+ * ratio is checked whole before its output is allocated.
+ */
+const UNCHECKED_EXPANSION_MAX = 22;
+/** An S2 repeat with the length code 5, 6 or 7 adds a number of 1, 2 or 3 bytes to these lengths. Source: the format. */
+const LONG_REPEATS = [8, 260, 65_540];
 
 /**
- * Creates the Snappy compressor. It is fast, and the only one that Go peers support. You can add it to
- * a running cluster one member at a time.
+ * Creates the Snappy compressor. It is fast, and the only one that Go peers support. It also reads
+ * their S2. You can add it to a running cluster one member at a time.
  * @example
  * ```ts
  * import { snappy } from 'isogossip/compressor/snappy';
@@ -120,6 +126,24 @@ function writeCopy(out: Uint8Array, at: number, offset: number, matched: number)
 
 function decompress(bytes: Uint8Array, bytesMax: number): Uint8Array {
   let pos = 0;
+  let declared = 0;
+  for (let scale = 1; ; scale *= 0x80) {
+    if (scale > 2 ** 28) throw refuse('has a length of more than 32 bits');
+    const byte = bytes[pos++];
+    if (byte === undefined) throw refuse('is truncated');
+    declared += (byte & 0x7f) * scale;
+    if (byte < 0x80) break;
+  }
+  if (declared > bytesMax) throw refuse(`declares ${declared} bytes, which exceeds the limit of ${bytesMax}`);
+  if (declared > bytes.length * UNCHECKED_EXPANSION_MAX) readElements(bytes, pos, declared);
+  const out = new Uint8Array(declared);
+  readElements(bytes, pos, declared, out);
+  return out;
+}
+
+/** Checks that the elements from `start` on produce exactly `declared` bytes, and writes them to `out` if it is given. */
+function readElements(bytes: Uint8Array, start: number, declared: number, out?: Uint8Array): void {
+  let pos = start;
   const uint = (size: number): number => {
     if (pos + size > bytes.length) throw refuse('is truncated');
     let value = 0;
@@ -127,19 +151,8 @@ function decompress(bytes: Uint8Array, bytesMax: number): Uint8Array {
     return value >>> 0;
   };
 
-  let declared = 0;
-  for (let scale = 1; ; scale *= 0x80) {
-    if (scale > 2 ** 28) throw refuse('has a length of more than 32 bits');
-    const byte = uint(1);
-    declared += (byte & 0x7f) * scale;
-    if (byte < 0x80) break;
-  }
-  if (declared > bytesMax) throw refuse(`declares ${declared} bytes, which exceeds the limit of ${bytesMax}`);
-  if (declared > bytes.length * EXPANSION_MAX)
-    throw refuse(`declares ${declared} bytes, more than its data can expand to`);
-
-  const out = new Uint8Array(declared);
   let length = 0;
+  let offset = 0;
   while (pos < bytes.length) {
     const tag = bytes[pos++] as number;
     const kind = tag & 3;
@@ -148,20 +161,34 @@ function decompress(bytes: Uint8Array, bytesMax: number): Uint8Array {
       const size = (code < SHORT_LITERAL_MAX ? code : uint(code - SHORT_LITERAL_MAX + 1)) + 1;
       if (size > bytes.length - pos) throw refuse('is truncated');
       if (size > declared - length) throw refuse('is longer than it declares');
-      copy(bytes, pos, out, length, size);
+      if (out) copy(bytes, pos, out, length, size);
       pos += size;
       length += size;
       continue;
     }
-    const size = kind === COPY_1 ? ((tag >> 2) & 7) + 4 : (tag >> 2) + 1;
-    const offset = kind === COPY_1 ? ((tag >> 5) << 8) | uint(1) : uint(kind === COPY_2 ? 2 : 4);
+    let size = (tag >> 2) + 1;
+    if (kind === COPY_1) {
+      const code = (tag >> 2) & 7;
+      const given = ((tag >> 5) << 8) | uint(1);
+      // In S2, an offset of zero repeats the last offset.
+      offset = given || offset;
+      size = given || code < 5 ? code + 4 : (LONG_REPEATS[code - 5] as number) + uint(code - 4);
+    } else offset = uint(kind === COPY_2 ? 2 : 4);
     if (offset === 0 || offset > length) throw refuse('has a copy with an invalid offset');
     if (size > declared - length) throw refuse('is longer than it declares');
-    copy(out, length - offset, out, length, size);
+    if (out) repeat(out, length - offset, length, size);
     length += size;
   }
   if (length !== declared) throw refuse('is shorter than it declares');
-  return out;
+}
+
+/** Appends `size` bytes at `at`, by repeating those from `start` to `at`. */
+function repeat(out: Uint8Array, start: number, at: number, size: number): void {
+  if (size <= COPY_LENGTH_MAX) copy(out, start, out, at, size);
+  // Each step doubles the repeated bytes, so a long run takes few steps.
+  else
+    for (let to = at; to < at + size; to += to - start)
+      out.copyWithin(to, start, start + Math.min(to - start, at + size - to));
 }
 
 /** For a short run, a loop is faster than a view. It also repeats the bytes of a copy that overlaps its source. */

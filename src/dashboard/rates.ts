@@ -30,7 +30,9 @@ export function createRateMeter(): (
       return (sum * 1000) / gapMs;
     };
     return {
-      messages: [rate('messagesSent'), rate('broadcastsSent')],
+      messages: [rate('messagesSent')],
+      // Leaves send no reports, so their broadcasts count only where they are received.
+      broadcasts: [rate('broadcastsSent'), rate('broadcastsReceived')],
       requests: [rate('requestsSent'), rate('requestsReceived')],
       frames: [rate('framesSent'), rate('framesReceived')],
     };

@@ -58,8 +58,8 @@ export interface EventRow {
   readonly text: string;
 }
 
-/** Totals per second over all members that responded. Each plot has two series. */
-export type Rates = Readonly<Record<'messages' | 'requests' | 'frames', readonly [number, number]>>;
+/** Totals per second over all members that responded. Each plot has one or two series. */
+export type Rates = Readonly<Record<'messages' | 'broadcasts' | 'requests' | 'frames', readonly number[]>>;
 
 /** The first rows of a list that may be too long to send. */
 export interface Rows<T> {

@@ -4,9 +4,9 @@
  * | phase | new connections | a browser that is asked to move | ends when |
  * |---|---|---|---|
  * | `starting` | are refused | | the gateway is attached to its member |
- * | `open` | are accepted | renews its ticket | the gateway or its member begins to close |
+ * | `open` | are accepted | renews its ticket | the gateway, its member or its HTTP server begins to close |
  * | `staying` | are refused | stays until another gateway admits it | no other gateway is open, or the moves are stuck |
- * | `closing` | are refused | disconnects if no other gateway admits it | |
+ * | `closing` | are refused | disconnects if no other gateway admits it | the browsers have gone, if only the HTTP server closes |
  *
  * A gateway that knows of no other skips `staying`. The protocol (`gateway-rules.ts`) learns of the last two phases by
  * events, and the browser's side is in `base/reconnect.ts`.
@@ -21,6 +21,8 @@ const STAY_CHECKS = 2;
 const MOVING_SHARE = 0.1;
 /** A handover ends after this many checks in which no browser left and no request ran. Source: guess. */
 export const IDLE_CHECKS = 5;
+/** The same if further waiting would shorten the cleanups of the remaining browsers. Source: guess. */
+const LATE_IDLE_CHECKS = 2;
 
 /** Shared by the parts of a gateway. Only `Connections` changes it. */
 export class Handover {
@@ -48,6 +50,8 @@ export interface Check {
   readonly hasAskedAll: boolean;
   /** The shutdown waits for nothing else. */
   readonly isLast: boolean;
+  /** The handlers of `disconnected` need the rest of the timeout. */
+  readonly isLate: boolean;
 }
 
 /** What a handover does after a check. */
@@ -74,6 +78,15 @@ export function afterCheck(before: Progress, check: Check): Progress {
   // Clients that were not asked yet keep making requests.
   const mayStop = check.isLast && !(isWorking && check.hasAskedAll);
   const isStuck = checks >= STAY_CHECKS && left < MOVING_SHARE * check.sizeBefore;
-  const next = idleChecks >= IDLE_CHECKS ? 'give-up' : idleChecks === IDLE_CHECKS - 1 ? 'ask-all' : 'wait';
+  const idleChecksMax = check.isLate && check.hasAskedAll ? LATE_IDLE_CHECKS : IDLE_CHECKS;
+  const next = idleChecks >= idleChecksMax ? 'give-up' : idleChecks === IDLE_CHECKS - 1 ? 'ask-all' : 'wait';
   return { checks, idleChecks, endsStay: isStuck && mayStop, next };
+}
+
+/**
+ * Whether to end the idle browsers that were asked to move, and have not. The abort step would do that too late for
+ * their cleanups, if a stream or a request delays it. Earlier, they may have no other gateway to go to.
+ */
+export function endsStragglers({ isLate, sizeBefore, size }: Check): boolean {
+  return isLate && sizeBefore - size < MOVING_SHARE * sizeBefore;
 }

@@ -14,6 +14,8 @@ const SUBJECTS_MAX = 100;
 /** How long a server may take to open a store that a leaf has asked for. Source: guess. */
 const OPEN_MS = 5000;
 
+const SHARE_TYPE = "add shared: true to the type's entry in the gateway's option expose";
+
 export const isOfApplication = (type: TypeKey): boolean => typeof type === 'string' || type >= APPLICATION_TYPE_MIN;
 
 export class Mistakes {
@@ -29,6 +31,26 @@ export class Mistakes {
     if (!isOfApplication(type) || !this.#isFirst('unexposed', type)) return;
     const fix = "if they should, add { message, receiveOnly: true } to the gateway's option expose";
     this.shell.logger.warn(`browsers do not receive messages of type ${JSON.stringify(type)}; ${fix}`);
+  }
+
+  /** A browser with a scope does not get a server's broadcast without a tag. */
+  untagged(type: TypeKey): void {
+    if (!this.#isFirst('untagged', type)) return;
+    const problem = `leaves with a scope do not receive broadcasts of type ${JSON.stringify(type)} without a tag`;
+    this.shell.logger.warn(`${problem}; pass { tag: 'scope=NAME' }, or if they are for all scopes, ${SHARE_TYPE}`);
+  }
+
+  /** A browser does not get `sendToUser`, because another scope may have a user of the same name. */
+  userOutsideScope(type: TypeKey, prefix: string): void {
+    if (!this.#isFirst('user', type)) return;
+    const problem = `a browser with a scope does not receive sendToUser() of type ${JSON.stringify(type)}`;
+    const fix = `start its user's name with ${JSON.stringify(prefix)}, or if names are unique in all scopes, ${SHARE_TYPE}`;
+    this.shell.logger.warn(`${problem}; ${fix}`);
+  }
+
+  /** `authorizeChannel` has granted a channel outside the browser's scope. The browser chose its name. */
+  channelOutsideScope(problem: string): void {
+    if (this.#isFirst('channel', undefined)) this.shell.logger.warn(`refused a subscription: ${problem}`);
   }
 
   /** A browser is denied something, probably because of a mistake in `expose` or `authorize`. */

@@ -10,7 +10,7 @@ export const GATEWAY_OPTION_KINDS = {
   onPublish: 'function',
   onPresence: 'function',
   snapshot: 'function',
-  sharedState: 'function',
+  sharedState: 'any',
   presence: 'schema',
   callbacksMax: 'positive',
   origins: 'any',

@@ -64,32 +64,66 @@ export function encodeFailure(error: GossipError, env: WireEnv): Uint8Array | un
   }
 }
 
+/** Whether a schema has refused data. Unlike an exception of the schema, the sender may know the reason. */
+export function isSchemaIssue(error: unknown): error is GossipError {
+  return error instanceof GossipError && error.code === 'ERR_INVALID_DATA' && error.cause === undefined;
+}
+
+/** Marks the error of a write that stays applied, so that a handler's caller is not told to repeat it. */
+export function markApplied<E>(error: E): E {
+  Reflect.defineProperty(Object(error), 'isApplied', { value: true });
+  return error;
+}
+
+/** Whether a handler's exception makes its caller's `ERR_HANDLER` temporary. */
+export function isTemporaryFailure(error: unknown): boolean {
+  return error instanceof GossipError && error.temporary && !('isApplied' in error);
+}
+
 /**
- * Tells the caller that the codec has refused a value, and nothing about that value.
- * @returns `undefined` for any other error.
+ * The reasons that have no text of the handler's member, which could quote its data. A caller that does not know a reason
+ * reports a permanent `ERR_HANDLER`.
  */
-export function encodeCodecFailure(error: unknown, env: WireEnv): Uint8Array | undefined {
+const REASONS = {
+  codec: { code: 'ERR_CODEC' },
+  temporary: { code: 'ERR_HANDLER', temporary: true },
+  response: {
+    code: 'ERR_INVALID_DATA',
+    message: "the handler's response does not match its schema; see the log of its member",
+    response: true,
+  },
+};
+
+/** Tells the caller why its request has failed, and nothing about the data or the exception. */
+export function encodeReason(reason: keyof typeof REASONS, env: WireEnv): Uint8Array | undefined {
   try {
-    return error instanceof GossipError && error.code === 'ERR_CODEC'
-      ? encodeValue({ code: error.code }, env)
-      : undefined;
+    return encodeValue(REASONS[reason], env);
   } catch {
     return undefined;
   }
+}
+
+/** Tells the caller that the codec has refused a value. @returns `undefined` for any other error. */
+export function encodeCodecFailure(error: unknown, env: WireEnv): Uint8Array | undefined {
+  return error instanceof GossipError && error.code === 'ERR_CODEC' ? encodeReason('codec', env) : undefined;
 }
 
 /** Reads the payload of a failed response. @returns `undefined` if it has no reason. */
 export function readFailure(payload: Uint8Array | undefined, env: WireEnv): GossipError | undefined {
   if (!payload?.length || payload.length > REASON_BYTES_MAX) return undefined;
   try {
-    const { code, error, message, temporary } = decodeValue(payload, env) as Record<string, unknown>;
+    const { code, error, message, temporary, response } = decodeValue(payload, env) as Record<string, unknown>;
     if (code === 'ERR_CODEC') {
       const fix = 'use plain data without cycles, nested no deeper than its limits.depthMax';
       return new GossipError('ERR_HANDLER', `the receiver cannot decode the request or encode a result; ${fix}`);
     }
+    if (code === 'ERR_HANDLER')
+      return new GossipError(code, 'the handler has failed, and may succeed later; see the log of its member', {
+        temporary: !!temporary,
+      });
     if (typeof message !== 'string') return undefined;
     if (code !== 'ERR_INVALID_DATA') return new RequestError(error as string, message, { temporary: !!temporary });
-    return new GossipError(code, `the request does not match the receiver's schema: ${message}`);
+    return new GossipError(code, response ? message : `the request does not match the receiver's schema: ${message}`);
   } catch {
     return undefined;
   }

@@ -6,8 +6,12 @@ import type { Cluster } from '../index.js';
 export interface Register {
   /** The seed that stands for them. */
   readonly seed: string;
+  /** Whether this member has read them, which it cannot while the backend is down. */
+  isRead(): boolean;
   /** The addresses of those that run, and are not in this member's cluster. Never rejects. */
   newcomers(): Promise<readonly string[]>;
+  /** The cause and the fix, while some of them use the relay and this member does not, or the reverse. */
+  mismatch(): string | undefined;
 }
 
 /** @returns `undefined` if the member has no backend. */

@@ -115,11 +115,11 @@ export const MODULE_METRICS = {
     effectsFailed,
   },
   group: {
-    asked: gauge('request', 'Calls of requestAny() in flight'),
+    asked: gauge('request', 'Calls of requestAny() in flight, and streams of a group that are being opened or read'),
     entered: count('member', 'Members that entered a group'),
     changed: count('member', 'Changes to a group member, such as new metadata, that did not remove it from the group'),
     left: count('member', 'Members that left a group'),
-    askedAgain: count('request', 'Requests that requestAny() retried at another member'),
+    askedAgain: count('request', 'Requests and streams that a group retried at another member'),
     sendsFailed: count('message', 'Group broadcasts that did not reach a member'),
     criteriaFailed: count('error', 'Errors thrown by the where functions of a group'),
     handlersFailed,
@@ -157,6 +157,8 @@ export const MODULE_METRICS = {
     heartbeatsSent: count('message', 'Leader heartbeats sent'),
     heartbeatsHeard: count('message', 'Leader heartbeats received'),
     heartbeatsMalformed: count('message', 'Malformed leader heartbeats'),
+    voteRequestsFailed: count('request', 'Requests for a vote, and releases of one, that failed or timed out'),
+    voteRequestsMalformed: count('request', 'Malformed requests for a vote'),
     handlersFailed,
   },
 } as const satisfies Record<string, Record<string, Metric>>;

@@ -1,5 +1,5 @@
 /**
- * The `bye` packet of a gateway, with a numeric reason. Leaves of 0.9.0 reject a longer packet and ignore its sender,
+ * The `bye` packet of a gateway, with a numeric reason. Leaves reject a longer packet and ignore its sender,
  * so the reason takes the sender's place: as the last byte of an id whose other bits are all set.
  */
 import { OTHER, type Reason } from '../base/reasons.js';
@@ -16,7 +16,7 @@ export function reasonIn(from: string): Reason | undefined {
   return from.startsWith(PREFIX) ? Number.parseInt(from.slice(-2), 16) : undefined;
 }
 
-/** A further reason after a `bye`. Leaves of 0.9.0 ignore this `ack`, but disconnect at a second `bye`. */
+/** A further reason after a `bye`. It is an `ack`, because leaves disconnect at a second `bye`. */
 export function createNotice(reason: Reason): NativePacket {
   return { type: 'ack', seq: 0, from: idOf(reason), news: [] };
 }

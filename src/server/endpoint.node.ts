@@ -4,7 +4,11 @@ import { formatHostPort } from '../transport/address.js';
 import { schemeOf } from '../transport/http/scheme.node.js';
 import { CLOSE, closeSocket, refuseSocket, type WebSocketLike } from '../transport/websocket/connection.js';
 import { addRoute } from '../transport/websocket/routes.node.js';
-import { createUpgrader } from '../transport/websocket/upgrader.node.js';
+import {
+  type AttachedMember,
+  createSharedUpgrader,
+  evacuatingMembers,
+} from '../transport/websocket/shared-server.node.js';
 import type {
   AcceptedInfo,
   WebSocketListenContext,
@@ -15,6 +19,8 @@ export class Endpoint {
   #context: WebSocketListenContext | undefined;
   /** Each ends the route and the connections of one `node:http` server. */
   readonly #routes: (() => void)[] = [];
+  /** Each tells whether one such server has stopped listening. */
+  readonly #hasStopped: (() => boolean)[] = [];
   /** The sockets that came through `fetch`. */
   readonly #sockets = new Set<WebSocketLike>();
 
@@ -42,13 +48,17 @@ export class Endpoint {
     return this.#context?.limits.frameBytesMax;
   }
 
-  attach(server: Server): void {
+  /** @param member - given for the members' path. */
+  attach(server: Server, member?: AttachedMember): void {
     const context = this.#context;
     if (!context) return;
     // The server's origin is not known until it listens.
     const accept: typeof context.accept = (socket, info) =>
       context.accept(socket, { ...info, url: originOf(server) + info?.url });
-    const upgrader = createUpgrader({ ...context, accept }, '', this.path);
+    const servesElsewhere = () => this.#sockets.size > 0 || this.#hasStopped.some((hasStopped) => !hasStopped());
+    const members = member && { evacuate: evacuatingMembers(server, (): number => upgrader.size(), member) };
+    const upgrader = createSharedUpgrader(server, { ...context, ...members, accept }, '', this.path, servesElsewhere);
+    this.#hasStopped.push(upgrader.hasStopped);
     const remove = addRoute(server, upgrader, (message) => context.warn?.(message), true);
     this.#routes.push(remove, upgrader.close);
   }

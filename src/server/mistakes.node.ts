@@ -2,7 +2,7 @@
 import nodeCluster from 'node:cluster';
 import { readAddresses } from '../base/read-options.js';
 import { isLoopback, parseAddress, parseBind } from '../transport/address.js';
-import { type Environment, readVariable, VARIABLES } from './environment.node.js';
+import { type Environment, readUnchecked, VARIABLES } from './environment.node.js';
 
 /**
  * Returns a warning for each mistake. They never contain a variable's value, which may be a key.
@@ -79,7 +79,7 @@ function backendMistakes(option: unknown, variables: Environment): string[] {
   const given = option ?? variables[VARIABLES.backend];
   if (typeof given !== 'string') return [];
   const source = option === undefined ? VARIABLES.backend : 'option backend';
-  const url = readVariable({ [VARIABLES.backend]: given }, 'backend');
+  const url = readUnchecked({ [VARIABLES.backend]: given }, 'backend');
   if (url === undefined) {
     return [`${source} is empty, so this member has no backend; set it to a URL before the start, or remove it`];
   }

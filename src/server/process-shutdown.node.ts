@@ -21,9 +21,17 @@ export interface ShutdownOptions {
   leaveMs?: number | undefined;
   /**
    * Runs after `leave()`, even if that rejects. Close your database here. The process exits when it has finished, and
-   * at the latest 9 s after `leaveMs` has passed.
+   * at the latest 9 s after `leaveMs` has passed. The functions of several calls run once each, in order.
    */
   beforeExit?: (() => unknown) | undefined;
+}
+
+/** A call of `withShutdown`. */
+export interface Origin {
+  /** The name and file of the function that made it. */
+  readonly caller: string | undefined;
+  /** Whether there has been a hot reload since. */
+  isStale(): boolean;
 }
 
 /** An HTTP server that has had a request. */
@@ -52,7 +60,8 @@ export function processShutdown(): ProcessShutdown {
 export class ProcessShutdown {
   #step: 'serving' | 'notice' | 'requests' | 'leave' = 'serving';
   #members: Cluster[] = [];
-  readonly #options: ShutdownOptions = {};
+  readonly #times: Omit<ShutdownOptions, 'beforeExit'> = {};
+  readonly #beforeExit = new Map<() => unknown, Origin>();
   readonly #listeners = new Map<object, Listener>();
   /** For each open request, what ends its keep-alive connection. */
   readonly #requests = new Set<{ endKeepAlive: (() => void) | undefined }>();
@@ -74,9 +83,14 @@ export class ProcessShutdown {
     return this.#step === 'leave' || (this.#step === 'requests' && !(this.#closesPorts && this.#listeners.size > 0));
   }
 
-  /** Adds a member. Its options replace the same ones of earlier calls. */
-  add(member: Cluster, options: ShutdownOptions): void {
-    Object.assign(this.#options, options);
+  /** Adds a member. Its times replace the same ones of earlier calls. */
+  add(member: Cluster, { beforeExit, ...times }: ShutdownOptions, origin: Origin): void {
+    Object.assign(this.#times, times);
+    // Other code may not run again after a reload, so its functions stay.
+    for (const [run, { caller, isStale }] of this.#beforeExit)
+      if (beforeExit && caller === origin.caller && isStale()) this.#beforeExit.delete(run);
+    if (beforeExit) this.#beforeExit.set(beforeExit, origin);
+    if (this.hasBegun) member.shell.isExiting = true;
     if (this.#members.includes(member)) return;
     this.#members = [...this.#members.filter(({ status }) => status !== 'closed'), member];
     member.shell.extend({ notReady: () => (this.hasBegun ? ['this process is shutting down'] : []) });
@@ -114,8 +128,9 @@ export class ProcessShutdown {
   async #run(givesNotice: boolean): Promise<void> {
     // Heroku and npm can deliver a signal twice.
     if (this.hasBegun) return;
-    const { noticeMs = 5000, requestsMs = 5000, leaveMs = 10_000, beforeExit } = this.#options;
+    const { noticeMs = 5000, requestsMs = 5000, leaveMs = 10_000 } = this.#times;
     this.#step = 'notice';
+    for (const { shell } of this.#members) shell.isExiting = true;
     for (const { endKeepAlive } of this.#requests) endKeepAlive?.();
     if (givesNotice) await sleep(noticeMs);
 
@@ -130,7 +145,7 @@ export class ProcessShutdown {
     }, leaveMs + OVERTIME_MS);
     await Promise.all(this.#members.map((one) => this.#attempt(running, () => one.leave({ timeoutMs: leaveMs }))));
     running = 'beforeExit';
-    await this.#attempt(running, beforeExit);
+    for (const beforeExit of this.#beforeExit.keys()) await this.#attempt(running, beforeExit);
     process.exit();
   }
 

@@ -18,10 +18,13 @@ import type { BunWebSocketHandlers } from '../transport/websocket/bun.js';
 import type { LeaderRun, WhileLeaderOptions } from './jobs.js';
 import type { Loose, StartClusterOptions } from './start-cluster.node.js';
 
-/** The options of {@link startServer}: those of `startCluster`, `createGateway` and `createChannels`, and these. */
-export interface StartServerOptions<Entry extends Exposed = Exposed, Check = AuthorizeInput>
+/**
+ * The options of {@link startServer}: those of `startCluster`, `createGateway` and `createChannels`, and these.
+ * To type `from.session` in an object of this type, write `StartServerOptions<Exposed, typeof authorize>`.
+ */
+export interface StartServerOptions<Entry extends Exposed = Exposed, Check = AuthorizeInput, Row = unknown>
   extends WithPartialLogger<StartClusterOptions>,
-    Loose<Omit<GatewayInput<Check>, 'listen' | 'channels' | 'limits' | 'onPublish'>>,
+    Loose<Omit<GatewayInput<Check, Row>, 'listen' | 'channels' | 'limits' | 'onPublish'>>,
     Loose<ChannelsOptions> {
   /** The URL path at which browsers connect. The probes `live` and `ready` are below it. Default: `/gossip`. */
   path?: string | undefined;
@@ -89,7 +92,7 @@ export interface Server extends AsyncDisposable {
    * Serves browsers, other members and health probes on a server of `node:http` or `node:https`, or of
    * `node:http2` with `allowHTTP1`, which need not listen yet. Its own `upgrade` listeners see a browser's request
    * first, and refuse it with any status but 101, 400 or 404. They never see members. All other paths work as before.
-   * After `close()`, only the probes stay ours.
+   * When it stops listening, its browsers move away. After `close()`, only the probes stay ours.
    */
   attach(httpServer: HttpServerLike): void;
   /**
@@ -124,7 +127,7 @@ export interface Server extends AsyncDisposable {
   whileLeader(name: string, run: (run: LeaderRun) => unknown, options?: WhileLeaderOptions): void;
   /**
    * Moves browsers to other replicas, finishes running work and leaves the cluster, as `cluster.leave()`
-   * does. Stop your HTTP server afterwards, because this needs its connections. Idempotent.
+   * does. If replicas connect on your HTTP port, it is best to stop that server afterwards. Idempotent.
    * Streams may run for most of the timeout, 19.5 s by default. Their handlers then get 2.5 s to save.
    */
   close(options?: { timeoutMs?: number }): Promise<void>;

@@ -16,9 +16,8 @@ export type UseConnection = () => [subscriptions: Subscriptions, closed: AbortSi
 const WINDOW_BYTES = 1024 * 1024;
 
 export function throughGateway(use: UseConnection): SendCall {
-  return async (call, { user, member }) => {
-    if (user !== undefined || member !== undefined)
-      throw new GossipError('ERR_OPTION', 'only servers may pass the options user and member');
+  return async (call, { user }) => {
+    if (user) throw new GossipError('ERR_OPTION', 'only servers may pass the option user');
     const [subscriptions, closed] = use();
     const { calls } = subscriptions;
     const request = (type: number, payload: Uint8Array, timeoutMs: number) =>

@@ -64,4 +64,6 @@ export interface StreamConnection {
   read(read: Read, timeoutMs: number): Promise<Uint8Array>;
   /** In a browser. @throws GossipError if the user has changed. @returns true if that is not known yet. */
   checkUser?(): boolean;
+  /** The reader has ended, with this error unless it was read to its end or cancelled. Only the first call counts. */
+  readonly ended?: ((error: unknown) => void) | undefined;
 }

@@ -147,16 +147,18 @@ export function readStream<T>(
     return { chunk: await validate(definition.chunkSchema, connection.decode(page.bytes.subarray(start, offset))) };
   };
   let stopListening: (() => void) | undefined;
-  const close = () => {
+  const close = (error?: unknown) => {
     stopListening?.();
     pages.close();
+    connection.ended?.(error);
   };
   const start = (controller: ReadableStreamDefaultController<T>) => {
     stopListening =
       signal &&
       whenAborted(signal, () => {
-        controller.error(abortError(signal));
-        close();
+        const error = abortError(signal);
+        controller.error(error);
+        close(error);
       });
   };
   const pull = async (controller: ReadableStreamDefaultController<T>) => {
@@ -167,12 +169,12 @@ export function readStream<T>(
       controller.close();
       close();
     } catch (error) {
-      close();
+      close(error);
       throw error;
     }
   };
   // An error would discard queued chunks, so none is queued.
-  const stream = new ReadableStream<T>({ start, pull, cancel: close }, { highWaterMark: 0 }) as ChunkStream<T>;
+  const stream = new ReadableStream<T>({ start, pull, cancel: () => close() }, { highWaterMark: 0 }) as ChunkStream<T>;
   // Safari lacks it.
   stream[Symbol.asyncIterator] ??= () => iterate(stream);
   return stream;

@@ -23,6 +23,8 @@ export interface Entry {
   hasState?: boolean | undefined;
   /** Whether the page shows shared state from before the latest resume. */
   isStateStale?: boolean;
+  /** Whether the present gateway has reported on its loads. Otherwise its first round ends an earlier `stale`. */
+  hasReport?: boolean;
   /** Present until a snapshot that the application wants has arrived. */
   snapshot?: 'due' | 'requested' | undefined;
   /**

@@ -21,6 +21,9 @@ export const LINGER_MS = 10_000;
 /** A message of this type stands for one that cannot be delivered. Subscribers emit `gap`. */
 export const GAP_TYPE: (typeof TYPES)['channelFrame']['type'] = 121;
 
+/** A message of this type tells gateways to load a channel's shared state again. No application gets it. */
+export const REFRESH_TYPE: (typeof TYPES)['channelControl']['type'] = 122;
+
 /**
  * The channel of a user's inbox is this, followed by the user. Half of a surrogate pair is no valid name, so no
  * application or browser can name that channel.
@@ -64,8 +67,24 @@ export interface AttachOptions {
   readonly isPresenceOptional?: boolean | undefined;
 }
 
+/** The last position of a hub. A subscriber whose position is below `floor` has missed a message. */
+export interface HubEnd extends Position {
+  readonly floor: number;
+}
+
+/** What lets a hub without others end, and another one take its place. */
+interface HubSleep {
+  /** Whether subscribers have yet to hear of a change of presence. */
+  isPresenceDue(): boolean;
+  presenceOf(subscriber: Subscriber): Uint8Array | undefined;
+  end(): HubEnd;
+  /** Call it before the hub is used. */
+  continueFrom(end: HubEnd): void;
+}
+
 /** A hub, as a gateway uses it. */
 export interface ChannelPort {
+  readonly sleep: HubSleep;
   isServerOnly(name: string): boolean;
   /** @throws GossipError `ERR_REFUSED` (server-only), `ERR_CLOSED`, `ERR_TOO_LARGE`, `ERR_OVERLOADED` */
   attach(subscriber: Subscriber, options?: AttachOptions): void;
@@ -100,6 +119,8 @@ export interface ChannelPort {
   addGateway(hasUser: (user: string) => boolean): () => void;
   /** @returns a function that removes the listener. */
   onRevoke(listener: (user: string, channel: string, isLate: boolean) => void): () => void;
+  /** This member's own `refresh` awaits the listener's result. @returns a function that removes the listener. */
+  onRefresh(listener: (channel: string) => unknown): () => void;
 }
 
 /** @throws GossipError `ERR_OPTION`, `ERR_TOO_LARGE` */
@@ -119,7 +140,9 @@ export function isSamePresence(a: PresenceChange | undefined, b: PresenceChange 
 
 /** Compares two encoded values, which may be absent. */
 export function isSameBytes(a: Uint8Array | undefined, b: Uint8Array | undefined): boolean {
-  return a?.length === b?.length && !a?.some((byte, at) => byte !== b?.[at]);
+  if (!a || a.length !== b?.length) return a === b;
+  for (let at = 0; at < a.length; at++) if (a[at] !== b[at]) return false;
+  return true;
 }
 
 /**

@@ -37,6 +37,11 @@ export interface SubscriptionEvents {
    * The map of the gateway's option `sharedState`, and as a second argument the keys that changed. Only in browsers.
    */
   state: unknown;
+  /**
+   * The gateway cannot keep the shared state current, and keeps trying; `undefined` once that is over. The entries stay,
+   * and messages still arrive. Only in browsers.
+   */
+  stale: GossipError | undefined;
   /** Messages may be missing. Reload the state that they change. */
   gap: undefined;
   /** `users()` has changed. */
@@ -64,9 +69,10 @@ export interface Subscription<State = unknown, Snapshot = unknown> extends Async
   /**
    * Whether messages arrive now. It is `false` without a connection, until the subscription has resumed, without
    * the right to read, and after the end. A subscription that resumes gets the messages that it missed, or a `gap`.
+   * One that regains the right to read gets a `gap`, and only the messages from then on.
    */
   readonly receiving: boolean;
-  /** Why it is not receiving. It keeps trying to resume until it emits `closed`. */
+  /** Why it is not receiving, or else why its shared state is `stale`. It keeps trying until it emits `closed`. */
   readonly error: GossipError | undefined;
   /** Adds a handler for a message type or an event. @returns a function that removes it. */
   on<T>(message: MessageType<T>, handler: (message: Publication<T>) => unknown): () => void;
@@ -108,7 +114,8 @@ export interface SubscriptionOwner {
   decode(bytes: Uint8Array): unknown;
   /** A handler has thrown, or received data is invalid. */
   failed(error: unknown, what: string, index?: number): void;
-  publish(type: string | number, data: unknown): Promise<void>;
+  /** @param message - has the schema, which a server applies. */
+  publish(type: string | number, data: unknown, message: MessageType<unknown>): Promise<void>;
   setPresence(state: unknown): void;
   unsubscribe(): Promise<void>;
   /** Present at a server, which lacks these events. @throws GossipError `ERR_OPTION` */
@@ -220,7 +227,7 @@ export class SubscriptionState {
           refused.catch((error) => owner.failed(error, 'publish()'));
           return refused;
         }
-        return owner.publish(keyOf(message), data);
+        return owner.publish(keyOf(message), data, message);
       },
       setPresence: (value) => {
         if (!this.#isEnded) owner.setPresence(value);
@@ -228,7 +235,7 @@ export class SubscriptionState {
       unsubscribe,
       [Symbol.asyncDispose]: unsubscribe,
       // A function, because a framework's proxy would wrap an object, and could not read its private fields.
-      [STATUS]: () => ({ receiving: !this.#error && !this.#isEnded, error: this.#error }),
+      [STATUS]: () => ({ receiving: !this.#error && !this.#isEnded, error: this.#error ?? this.#shared?.error }),
     };
     this.subscription = Object.defineProperties(subscription, GETTERS) as typeof subscription & Status;
   }
@@ -325,9 +332,25 @@ export class SubscriptionState {
     // Each round copies the map, so a client that is behind would never catch up. Rounds that wait together become one.
     if (piece?.isLast && !piece.isFirst && last?.event === 'state' && last.value)
       last.value = { ...last.value, isLast: false };
-    const isDue = (item: Queued) => 'event' in item && item.event === 'state' && !this.#discarded?.has(item);
-    if (piece || this.#shared?.entries.size || [...this.#batch, ...this.#queue].some(isDue))
+    if (piece || this.#shared?.entries.size || this.#isStateDue())
       this.#push({ event: 'state', value: piece ?? { isFirst: true, isLast: true, entries: [] } });
+  }
+
+  /** There is none while a round waits, which would change the entries afterwards. */
+  digest(random: () => number): Uint8Array | undefined {
+    return this.#isStateDue() ? undefined : this.#shared?.digest(random);
+  }
+
+  #isStateDue(): boolean {
+    const isDue = (item: Queued) => 'event' in item && item.event === 'state' && !this.#discarded?.has(item);
+    return [...this.#batch, ...this.#queue].some(isDue);
+  }
+
+  /** Records why the shared state is not current, or `undefined` when it is again. */
+  setStale(error?: GossipError): void {
+    if (!this.#shared || this.#shared.error === error) return;
+    this.#shared.error = error;
+    this.#push({ event: 'stale', value: error });
   }
 
   hasHadHandler(type: string | number): boolean {
@@ -373,6 +396,7 @@ export class SubscriptionState {
     this.#lateGap?.cancel();
     this.#emit('closed', error);
     if (!this.#isEnded) this.#error = error;
+    if (this.#shared) this.#shared.error = undefined;
     this.#isEnded = true;
   }
 
@@ -398,7 +422,7 @@ export class SubscriptionState {
     // A leaf adds handlers of `closed` by itself.
     if (what !== 'closed') this.#releaseEarly();
     if (typeof what === 'string') {
-      checkEvent(what, { gap: 1, presence: 1, receiving: 1, closed: 1, snapshot: 1, state: 1 });
+      checkEvent(what, { gap: 1, presence: 1, receiving: 1, closed: 1, snapshot: 1, state: 1, stale: 1 });
       if (what !== 'snapshot' && what !== 'state') return this.#events.add(what, handler);
       this.#owner.refuse?.(what);
       if (what === 'state') return this.#onState(this.#events, handler);
@@ -499,11 +523,11 @@ export class SubscriptionState {
   }
 
   async #drain(): Promise<void> {
-    const { handlers } = this.#owner;
-    // Messages may wait for an asynchronous schema.
-    if (handlers) handlers.count++;
     this.#hasDrained = true;
     while (this.#queue.length > 0) {
+      // Messages may wait for an asynchronous schema.
+      const running = this.#owner.handlers?.current;
+      if (running) running.count++;
       this.#batch = this.#queue;
       this.#queue = [];
       for (const item of this.#batch) {
@@ -546,10 +570,10 @@ export class SubscriptionState {
           }
         }
       }
+      running?.ended();
     }
     this.#batch = [];
     this.#isDraining = false;
-    handlers?.ended();
   }
 
   /** Without a piece, only new handlers are called. */

@@ -19,8 +19,8 @@ import { createStreams } from '../modules/streams/index.js';
 type Loose<Options> = { [Name in keyof Options]?: Options[Name] | undefined };
 
 /** The options of {@link TestCluster.addGateway}: those of `startServer` that concern browsers. */
-export interface TestGatewayOptions<Entry extends Exposed = Exposed, Check = AuthorizeInput>
-  extends Loose<Omit<GatewayInput<Check>, 'listen' | 'channels' | 'limits' | 'onPublish'>> {
+export interface TestGatewayOptions<Entry extends Exposed = Exposed, Check = AuthorizeInput, Row = unknown>
+  extends Loose<Omit<GatewayInput<Check, Row>, 'listen' | 'channels' | 'limits' | 'onPublish'>> {
   /** Lists what browsers may use. Default: nothing. */
   expose?: (readonly Exposed[] & readonly Entry[]) | '*' | undefined;
   /** As in `startServer`, `data` has the types of the messages in `expose`. */

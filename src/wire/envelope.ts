@@ -17,6 +17,8 @@ export const COMPRESSED_FRAME = 1;
 export const STATE_PENDING = 2;
 /** From a gateway, empty: ends the oldest {@link STATE_PENDING}. */
 export const STATE_SENT = 3;
+/** From a gateway: why the selected subscription's state is not current, as a code and a message on two lines; then empty. */
+export const STATE_STALE = 4;
 const SIZE_BYTES = 4;
 
 /** Encodes an envelope of compression. */

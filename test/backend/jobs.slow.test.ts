@@ -277,9 +277,10 @@ describe('all replicas restart', () => {
     ['a firing in between runs once', 40, 52, [25, 50], 0],
     ['a firing that ran is not repeated', 51, 53, [25, 50], 0],
     ['a schedule without a record starts with its next firing', 20, 52, [], 0],
-    ['a firing beyond graceMs is reported at once', 40, 81, [25], 1],
-  ])('%s', async (_, stopsAt, startsAt, ran, warnings) => {
-    const { runs, start } = job('25,50 0 0 * * *');
+    ['a firing beyond graceMs runs late, once', 40, 81, [25, 50], 0],
+    ['without catchUp, it is reported at once', 40, 81, [25], 1, 'none' as const],
+  ])('%s', async (_, stopsAt, startsAt, ran, warnings, catchUp?: 'none') => {
+    const { runs, start } = job('25,50 0 0 * * *', catchUp ? { catchUp } : {});
     const old = await start();
     await until(stopsAt);
     void old.cluster.leave();
@@ -292,7 +293,7 @@ describe('all replicas restart', () => {
   test.each([
     ['a job that was moved does not run again', {}, 0],
     ['a job that was moved is not overdue', { graceMs: 1000 }, 0],
-    ['a job that was moved still obeys catchUp', { catchUp: 'last' }, 1],
+    ['a job that was moved waits without catchUp too', { catchUp: 'none' }, 0],
   ] as const)('%s', async (_, options, calls) => {
     const old = await job('25 0 0 * * *').start();
     await until(40);
@@ -301,6 +302,56 @@ describe('all replicas restart', () => {
     once(locks, 'job', '35 0 0 * * *', run, options);
     await until(45);
     expect([run.mock.calls.length, overdue(locks.cluster)]).toEqual([calls, []]);
+  });
+
+  test('a job that got more times waits for the next', async () => {
+    const old = await job('25 0 0 * * *').start();
+    await until(40);
+    void old.cluster.leave();
+    const runs: number[] = [];
+    once(await open(), 'job', '25,35,50 0 0 * * *', ({ at }) => runs.push(secondOf(at)));
+    await until(60);
+    expect(runs).toEqual([50]);
+  });
+
+  test.each([
+    ['catches up', '25,35 0 0 * * *', [35]],
+    ['shows that the job was moved', '35 0 0 * * *', []],
+  ])('a claim of 0.10.0 %s', async (_, expression, ran) => {
+    const { runs, start } = job(expression);
+    const old = await open();
+    await until(25);
+    // It has no plan.
+    const claim = old.claimFiring('once/job', START_MS + 25_000);
+    await until(26);
+    expect(await claim).toMatchObject({ outcome: 'granted' });
+    void old.cluster.leave();
+    await until(70);
+    await start();
+    await until(75);
+    expect(runs).toEqual(ran);
+  });
+
+  test('a firing that overlaps a late run is reported as skipped', async () => {
+    const run = () => Date.now() > START_MS + 40_000 && new Promise((resolve) => setTimeout(resolve, 6000));
+    const { runs, reported, start } = job('*/20 * * * * *', { graceMs: 10_000 }, run);
+    const old = await start();
+    await until(30);
+    void old.cluster.leave();
+    await until(57);
+    await start();
+    await until(105);
+    expect([runs, [...reported]]).toEqual([[20, 40, 80, 100], [60]]);
+  });
+
+  test('a firing skipped for an overlap does not run late', async () => {
+    const { runs, start } = job('25,30 0 0 * * *', {}, () => new Promise((resolve) => setTimeout(resolve, 10_000)));
+    const old = await start();
+    await until(40);
+    void old.cluster.leave();
+    await start();
+    await until(55);
+    expect(runs).toEqual([25]);
   });
 });
 
@@ -434,8 +485,9 @@ describe('a new replica with stores', () => {
     const seen = new Set<string>();
     jobs.whileLeader('new', () => seen.add(`leader ${store.keys().length}`));
     void jobs.cron('new', '* * * * * *', () => seen.add(`cron ${store.keys().length}`));
+    const passing = pass(10_000);
     const store = await createStore(cluster, { durable: false });
-    await pass(10_000);
+    await passing;
     expect(seen).toEqual(new Set(['leader 100', 'cron 100']));
   });
 

@@ -1,7 +1,10 @@
 import { expect, test, vi } from 'vitest';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
 import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
+import { registerOf } from '../../src/modules/backend-register.js';
 import { createElection } from '../../src/modules/election/index.js';
+import { createGroup } from '../../src/modules/group/index.js';
+import { createRing } from '../../src/modules/ring/index.js';
 import { createStore } from '../../src/modules/store/store.js';
 import { createMemoryNetwork } from '../../src/transport/memory.js';
 import { pass, withBackend } from './world.js';
@@ -216,6 +219,44 @@ test('health names a registered member that cannot be reached', async () => {
   void b?.close();
   await pass(6000);
   expect(reasons(a as Cluster)).not.toMatch(/is registered/);
+});
+
+test('a worker on the relay hears that it needs a port', async () => {
+  const server = await world.start({ tags: ['api'], transport: createMemoryNetwork().transport({ address: 'host' }) });
+  await pass(200);
+  const worker = await world.start();
+  await pass(200);
+  const [ask, group, ring] = [
+    defineRequest('ask'),
+    createGroup(worker, { tag: 'api' }),
+    createRing(worker, { tag: 'api' }),
+  ];
+  const failures = async () => {
+    const calls = [group.requestAny(ask, 1), ring.request('key', ask, 1)].map((call) => call.catch((error) => error));
+    await pass(12_000);
+    return Promise.all(calls);
+  };
+  const fix = expect.stringMatching(/this member uses the backend's relay, and the member at host.*set ISOGOSSIP_BIND/);
+  expect(world.errors).toEqual([fix]);
+  expect(await failures()).toMatchObject(Array(2).fill({ code: 'ERR_UNKNOWN_MEMBER', temporary: true, message: fix }));
+  const cancel = new AbortController();
+  const aborted = group.requestAny(ask, 1, { signal: cancel.signal, waitMs: 60_000 }).catch((error) => error);
+  await pass(10_000);
+  cancel.abort();
+  expect(await aborted).toMatchObject({ code: 'ERR_ABORTED', message: expect.not.stringContaining('ISOGOSSIP_BIND') });
+  expect(world.errors).toEqual([fix, expect.stringMatching(/another member uses the backend's relay.*ISOGOSSIP_BIND/)]);
+  void server.close();
+  await pass(6000);
+  expect(String(await failures())).not.toContain('ISOGOSSIP_BIND');
+});
+
+test('a crashed member on the relay causes no error', async () => {
+  world.backend.entries.set('gone', { id: 'gone', address: `relay://${'a'.repeat(32)}`, untilMs: Date.now() + 15_000 });
+  const member = await world.start({ transport: createMemoryNetwork().transport() });
+  await pass(1000);
+  expect(registerOf(member)?.mismatch()).toBeDefined();
+  await pass(30_000);
+  expect(world.errors).toEqual([]);
 });
 
 test('the entry of a crashed member is not reported', async () => {

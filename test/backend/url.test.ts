@@ -143,6 +143,36 @@ test.each<[unknown, string]>([
   expect(everything(error)).not.toContain('hunter2');
 });
 
+// These are only parsed, because their comments name hosts.
+test.each([
+  'redis://:hunter2@127.0.0.1:26392/0 # was redis://:old@127.0.0.1:26395/0',
+  'redis://:hunter2@db/0#was redis://:old@cache',
+  'postgres://shop:hunter2@127.0.0.1/shop # ask ops@example.com',
+  'postgres://shop:a #hunter2@db/shop\t#ops@example.com',
+  'postgres://shop:hunter2@db# ops@example.com',
+  'postgres://db/shop # ops@example.com',
+  'redis://db:6379 # ops@example.com',
+  'redis://[::1]:6379/0 # ops@example.com',
+  'redis://db  # ops@example.com',
+  'postgres://shop:hunter2@db/shop ; ask ops@example.com',
+  'postgres://shop:hunter2@db/shop; ask ops@example.com',
+  'postgres://shop:hunter2@db/shop //ops@example.com',
+  'postgres://shop:hunter2@db/shop#old:postgres://shop:pw@example/shop',
+])('the comment in %j never becomes the host', (url) => {
+  expect(() => parse(url)).toThrow(/^the URL is ambiguous.*comment.*%23$/);
+  expect(() => parse(url)).not.toThrow(/hunter2|example/);
+});
+
+test.each([
+  ['app:a #b c /@', 'a #b c /@'],
+  [':12 #b', '12 #b'],
+  ['a#b', 'a#b'],
+  [':p@ss#1', 'p@ss#1'],
+  [':p@ss %231', 'p@ss #1'],
+])('the credentials %j are no comment', (credentials, password) => {
+  expect(parse(`redis://${credentials}@db/0`)).toMatchObject({ password, host: 'db' });
+});
+
 test('imported adapters check their URL and pass unchanged', async () => {
   for (const backend of [postgresBackend('postgres://db'), redisBackend('redis://db')]) {
     expect(await readBackend(backend, 'option backend')).toBe(backend);

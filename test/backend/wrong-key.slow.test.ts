@@ -7,12 +7,12 @@ import { pass, withBackend } from './world.js';
 
 const world = withBackend();
 
-test.each(['the relay', 'addresses'])('a deploy with a wrong key waits, over %s', async (kind) => {
+test.each(['the relay', 'addresses'])('a deploy with a wrong key gets no store, over %s', async (kind) => {
   const network = createMemoryNetwork();
   const start = async (byte: number) => {
     const cipher = aesGcm([new Uint8Array(32).fill(byte)]);
     const member = await world.start({ cipher, ...(kind === 'addresses' && { transport: network.transport() }) });
-    return Object.assign(member, { store: await createStore(member, { durable: false }) });
+    return Object.assign(member, { outcome: createStore(member, { durable: false }).catch((error) => error.code) });
   };
   const seconds = async (count: number, check = () => {}) => {
     for (let second = 0; second < count; second++) {
@@ -23,11 +23,8 @@ test.each(['the relay', 'addresses'])('a deploy with a wrong key waits, over %s'
   const old = await start(1);
   await pass(10_000);
   const added = await Promise.all([start(2), start(2)]);
-  const outcome = added[0].store.whenReady().catch((error) => error.code);
-  const ready = () => added.map((one) => one.health().ready);
-  await seconds(70, () => expect([old.health().ready, ...ready()]).toEqual([true, false, false]));
-  expect(await outcome).toBe('ERR_JOIN_REJECTED');
-  void old.leave();
-  await seconds(25);
-  expect(ready()).toEqual([true, true]);
+  await seconds(4, () => expect(added.map((one) => one.health().ready)).toEqual([false, false]));
+  await seconds(20);
+  expect(await Promise.all(added.map(({ outcome }) => outcome))).toEqual(['ERR_JOIN_REJECTED', 'ERR_JOIN_REJECTED']);
+  expect(old.health().ready).toBe(true);
 });

@@ -27,7 +27,7 @@ test('a new primary key replaces the prepared encryption', async () => {
 });
 
 test('the trial uses neither random values nor the real key', () => {
-  const [random, begun] = [vi.spyOn(crypto, 'randomFillSync'), vi.spyOn(crypto, 'createCipheriv')];
+  const [random, begun] = [vi.spyOn(globalThis.crypto, 'getRandomValues'), vi.spyOn(crypto, 'createCipheriv')];
   syncBuiltinESMExports();
   onTestFinished(() => {
     random.mockRestore();
@@ -80,4 +80,16 @@ test.each([
   createCipheriv.mockClear();
   for (let n = 0; n < 3; n++) await cipher.seal(TEXT, HEAD);
   expect(createCipheriv).toHaveBeenCalledTimes(3 + unused);
+});
+
+test.each([
+  [[OLD, NEW], false],
+  [[new Uint8Array(24)], true],
+  [[OLD, new Uint8Array(24)], true],
+])("on Deno, the keys' sizes choose the implementation (%#)", async (keys, isAsynchronous) => {
+  vi.stubGlobal('Deno', {});
+  onTestFinished(() => void vi.unstubAllGlobals());
+  const cipher = aesGcm(keys);
+  const sealed = cipher.seal(TEXT, HEAD);
+  expect([sealed instanceof Promise, await cipher.open(await sealed, HEAD)]).toEqual([isAsynchronous, TEXT]);
 });

@@ -6,8 +6,12 @@ import { clientWorld, range } from './world.js';
 
 const COUNT = 2000;
 
-test('a client takes under 5 kB, and frees it', async () => {
-  const w = await clientWorld(1);
+// The request has a cookie of 4 kB, which is kept only for the hourly call of `authorize`.
+test.each([
+  { bytesMax: 5000, login: { expiresAt: Infinity } },
+  { bytesMax: 10_000, login: {} },
+])('a client takes under $bytesMax bytes, and frees them', async ({ bytesMax, login }) => {
+  const w = await clientWorld(1, { authorize: ({ ticket }) => ({ user: ticket, ...login }) });
   const connect = async () => {
     const clients = range(COUNT).map((at) => new ScriptedClient(w.servers[0].gateway, `user${at}`));
     await w.h.clock.advance(0);
@@ -24,7 +28,7 @@ test('a client takes under 5 kB, and frees it', async () => {
   await close(await connect());
   const before = retainedBytes();
   const clients = await connect();
-  expect((retainedBytes() - before) / COUNT).toBeLessThan(5000);
+  expect((retainedBytes() - before) / COUNT).toBeLessThan(bytesMax);
   await close(clients);
   expect((retainedBytes() - before) / COUNT).toBeLessThan(300);
 });

@@ -91,7 +91,7 @@ test('another source may change its values in place', async () => {
 test('the kept pieces have a limit of 16 MiB', () => {
   const pieces = new StatePieces();
   const frame = new Uint8Array(1_000_000);
-  const rounds = range(20).map((at): Round => ({ entries: [['a', at]], isWhole: true, storeMap: `${at}` }));
+  const rounds = range(20).map((at): Round => ({ entries: [['a', at]], isWhole: true, sharedAs: `${at}` }));
   for (const round of rounds) pieces.keep(round, { entries: round.entries, isFirst: true, isLast: true, frame });
   expect(rounds.filter((round) => pieces.find(round, 0)).length).toBe(16);
 });

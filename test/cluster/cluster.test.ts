@@ -228,8 +228,7 @@ describe('leaving', () => {
     const [, a, b] = await pair({ cipher: aesGcm([new Uint8Array(32)]) });
     const leaving = b.leave();
     expect(b.leave()).toBe(leaving);
-    expect(b.close()).toBe(leaving);
-    await leaving;
+    await Promise.all([b.close(), leaving]);
     await settled();
     expect(a.member(b.id)?.state).toBe('leaving');
     expect(b.self.state).toBe('leaving');

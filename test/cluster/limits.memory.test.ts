@@ -31,8 +31,9 @@ test.each([
   };
   const note = defineMessage(130, { '~standard': { version: 1, vendor: 'test', validate } });
   b.on(note, () => {});
+  const unchecked = defineMessage(130);
   const before = retainedBytes();
-  for (let n = 0; n < count; n++) await a.send(b.id, note, new Uint8Array(bytes), { reliable: false });
+  for (let n = 0; n < count; n++) await a.send(b.id, unchecked, new Uint8Array(bytes), { reliable: false });
   await settled();
   expect(retainedBytes() - before).toBeLessThan(mibMax * MIB);
   expect(waiting.length).toBeLessThanOrEqual(1000);

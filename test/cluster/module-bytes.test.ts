@@ -2,16 +2,12 @@
 import { expect, test } from 'vitest';
 import { ModuleHost } from '../../src/cluster/module-host.js';
 import type { Cluster, MemberId } from '../../src/index.js';
-import { moduleMessage } from '../../src/modules/wire-types.js';
-import { NO_CALL } from '../../src/protocol/input.js';
 import { Harness, pair } from '../support/cluster-harness.js';
-
-const FRAME = moduleMessage<{ f: Uint8Array | string }>('channelFrame');
 
 function open(cluster: Cluster) {
   const received: number[][] = [];
   const host = new ModuleHost(cluster, { kind: 'demo', name: 'one' });
-  const send = host.exchangeBytes(FRAME, (bytes) => void received.push([...bytes]));
+  const send = host.exchangeBytes((bytes) => void received.push([...bytes]));
   const packets = { batches: 0, bareAcks: 0, payloadBytes: 0 };
   const { framer } = cluster.shell;
   const original = framer.send.bind(framer);
@@ -72,18 +68,6 @@ test('bytes that a busy receiver has not handled get no credit', async () => {
   for (const run of waiting) run();
   await h.clock.advance(120);
   expect([sender.waiting(), receiver.received]).toEqual([0, [[1]]]);
-});
-
-test.each([
-  ['as bytes', Uint8Array.of(1, 255)],
-  ['in base64', 'Af8='],
-])('receives bytes that the codec carries %s', async (_how, f) => {
-  const [h, a, b] = await pair();
-  const receiver = open(b);
-  const payload = a.shell.encode({ [FRAME.nameField]: 'one', f });
-  a.shell.apply({ type: 'send', to: b.id, messageType: FRAME.type, payload, reliable: undefined, ref: NO_CALL });
-  await h.clock.advance(20);
-  expect(receiver.received).toEqual([[1, 255]]);
 });
 
 test('bytes that cannot be sent are counted', async () => {

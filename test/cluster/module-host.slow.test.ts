@@ -254,7 +254,7 @@ describe('leave()', () => {
   test("delivers a leaf's last write and releases its lock", async () => {
     const { harness: h, clusters, locks, on } = await stage(3);
     const leaf = await h.leafAt(clusters[0] as Cluster);
-    const [own, other] = await Promise.all([createStore(leaf), createStore(clusters[1] as Cluster)]);
+    const [own, other] = await h.within(Promise.all([createStore(leaf), createStore(clusters[1] as Cluster)]), 5000);
     await h.clock.advance(2000);
     await h.within((await on(leaf)).acquire('invoices'), 5000);
     const next = (locks[1] as Locks).acquire('invoices');

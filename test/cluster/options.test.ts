@@ -12,8 +12,11 @@ const resolve = (options: Partial<ClusterOptions> = {}) => resolveOptions({ tran
 
 test('leaves out a reserved tag with a warning', () => {
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
-  expect(resolve({ tags: ['isogossip:mine', 'isogossip:r2', 'a'], logger }).tags).toEqual(['isogossip:mine', 'a']);
-  expect(logger.warn.mock.calls).toEqual([[expect.stringContaining('"isogossip:r2" is reserved')]]);
+  expect(resolve({ tags: ['isogossip:mine', 'isogossip:storeless', 'a'], logger }).tags).toEqual([
+    'isogossip:mine',
+    'a',
+  ]);
+  expect(logger.warn.mock.calls).toEqual([[expect.stringContaining('"isogossip:storeless" is reserved')]]);
 });
 
 test('only the transport is required, and defaults are as documented', () => {

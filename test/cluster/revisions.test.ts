@@ -1,4 +1,4 @@
-/** Members refuse a member before 0.9.0, and say what to upgrade. */
+/** Members refuse a member before 0.10.0, and say what to upgrade. */
 import { expect, test } from 'vitest';
 import { OLDEST_REVISION, REVISION } from '../../src/base/features.js';
 import type { Cluster } from '../../src/index.js';
@@ -23,7 +23,7 @@ test.each([undefined, 3, OLDEST_REVISION - 1])('a joiner of revision %s is refus
   const seed = await h.member();
   const joiner = announcing(revision, await h.member());
   await expect(h.within(joiner.join('m0'), 30_000)).rejects.toThrow(
-    'the joining member runs isogossip before 0.9.0; upgrade it',
+    'the joining member runs isogossip before 0.10.0; upgrade it',
   );
   expect(seed.members()).toHaveLength(1);
 });
@@ -32,7 +32,7 @@ test.each([undefined, 3, OLDEST_REVISION - 1])('a seed of revision %s is refused
   const h = new Harness();
   const seed = announcing(revision, await h.member());
   const joiner = await h.member();
-  await expect(h.within(joiner.join('m0'), 30_000)).rejects.toThrow('m0 runs isogossip before 0.9.0; upgrade it');
+  await expect(h.within(joiner.join('m0'), 30_000)).rejects.toThrow('m0 runs isogossip before 0.10.0; upgrade it');
   await h.clock.advance(10_000);
   expect([seed.members().length, joiner.members().length]).toEqual([1, 1]);
 });
@@ -41,7 +41,7 @@ test.each([
   { count: 0, shown: OLDEST_REVISION },
   { count: 63, shown: OLDEST_REVISION },
   { count: 64, shown: 2 },
-])('0.9.0 with $count tags is a seed and a joiner', async ({ count, shown }) => {
+])('0.10.0 with $count tags is a seed and a joiner', async ({ count, shown }) => {
   const h = new Harness();
   const logger = recorder();
   const previous = async () => announcing(OLDEST_REVISION, await h.member({ tags: tags(count) }));
@@ -69,11 +69,11 @@ test('an old member that another seed admitted causes a warning', async () => {
   const logger = recorder();
   const [member, seed] = await h.pair({ logger }, {});
   const old = announcing(OLDEST_REVISION - 1, await h.member());
-  // A seed of 0.9.0 admits it, and passes its record on.
+  // A seed of 0.10.0 admits it, and passes its record on.
   const record = toRecord(old.shell.core.members.self as MemberRow, true);
   (member.shell.core.members as Members).merge(record, seed.id);
   await h.clock.advance(1000);
-  expect(logger.lines.join()).toContain('m2 runs isogossip before 0.9.0; upgrade it');
+  expect(logger.lines.join()).toContain('m2 runs isogossip before 0.10.0; upgrade it');
 });
 
 test('a Go peer needs no revision', async () => {

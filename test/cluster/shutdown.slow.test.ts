@@ -1,8 +1,8 @@
 /** Each kind of work that runs when `leave()` begins: when its signal aborts, and whether it can then save. */
 
 import { beforeAll, describe, expect, test, vi } from 'vitest';
-import { defineStream } from '../../src/client/index.js';
-import { createGateway } from '../../src/gateway/gateway.js';
+import { clientStreams, defineStream } from '../../src/client/index.js';
+import { createGateway, type Gateway } from '../../src/gateway/gateway.js';
 import { type Cluster, defineMessage, defineRequest } from '../../src/index.js';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { followGoLeader } from '../../src/modules/election/go.js';
@@ -122,6 +122,29 @@ async function openStore(member: Cluster) {
   const opening = createStore(member, { durable: true });
   await vi.dynamicImportSettled();
   return done(opening);
+}
+
+async function withGateway() {
+  const cluster = await createTestCluster(1, { logger: recorder() });
+  const [member] = cluster.members as [Cluster];
+  const rules = { authorize: () => ({ user: 'ada' }), expose: [call, { leaves: 'none' }] } as const;
+  return { cluster, member, gateway: await createGateway(member, { url: 'ws://127.0.0.1/gossip', ...rules }) };
+}
+
+/** A way to a gateway that can go silent in both directions, as a frozen tab does. `partition` would close it. */
+function freezable(gateway: Gateway) {
+  const sockets: { peer?: object }[] = [];
+  let isFrozen = false;
+  const accept: Gateway['accept'] = (socket, info) => {
+    sockets.push(socket as object);
+    if (!isFrozen) gateway.accept(socket, info);
+  };
+  const freeze = () => {
+    isFrozen = true;
+    for (const socket of sockets)
+      for (const end of [socket, socket.peer ?? {}]) Object.assign(end, { send: ignore, close: ignore });
+  };
+  return { accept, freeze };
 }
 
 const readSaved = async () => (await openStore((await start()).member)).get('last');
@@ -490,11 +513,165 @@ describe('deadlines', () => {
     await cluster.close();
   });
 
-  test.each(['message', 'schema', 'channel'] as const)('a stuck %s handler is abandoned after 1 s', async (kind) => {
+  test.each(['message', 'schema', 'channel'] as const)('a stuck %s handler is abandoned after 5 s', async (kind) => {
     const { logger, begin, leave } = await start();
     await begin(kind, never);
-    expect(await leave()).toEqual(near(1000));
+    expect(await leave()).toEqual(near(5000));
     expect(logger.fields[logger.lines.indexOf(ABANDONED)]).toMatchObject({ handlers: 1 });
+  });
+
+  test.each([
+    [2000, 1980],
+    [10_000, 5000],
+    [60_000, 35_000],
+    [Number.POSITIVE_INFINITY, 5000],
+  ])('with timeout %d, an early handler gets %i ms', async (timeoutMs, waitMs) => {
+    const { begin, leave } = await start();
+    await begin('message', never);
+    expect(await leave(timeoutMs)).toEqual(near(waitMs));
+  });
+
+  test("a handler's 5 s begin at the abort step", async () => {
+    const { begin, leave } = await start();
+    await begin('request', () => pause(3000));
+    await begin('message', never);
+    expect(await leave()).toEqual(expect.closeTo(8000, -3));
+  });
+
+  test('a handler outlasts a stuck leader by 1 s', async () => {
+    const { begin, leave } = await start();
+    await begin('whileLeader', never);
+    await begin('message', never);
+    expect(await leave()).toEqual(near(6000));
+  });
+
+  test.each([
+    ['direct', note],
+    ['checked', checked],
+  ])('%s messages that keep arriving get only 1 s', async (_, type) => {
+    const { member, leave } = await start();
+    member.on(type, () => pause(400));
+    const timer = setInterval(() => member.send(member.id, type, 1).catch(ignore), 100);
+    await pass(1000);
+    expect(await leave()).toBeLessThan(2000);
+    clearInterval(timer);
+  });
+
+  test('a later handler keeps its second after a slow one', async () => {
+    const { member, begin, leave } = await start();
+    const finished = vi.fn();
+    const last = defineMessage('last');
+    member.on(last, () => pause(500).then(finished));
+    await begin('message', () => pause(3000).then(() => member.send(member.id, last, 1)));
+    await leave();
+    expect(finished).toHaveBeenCalledOnce();
+  });
+
+  test('a store hands over during and after a slow handler', async () => {
+    const cluster = await createTestCluster(2, { logger: recorder() });
+    const [a, b] = cluster.members as [Cluster, Cluster];
+    const [own, other] = await done(Promise.all([createStore(a), createStore(b)]));
+    await own.set('first', 1);
+    const handOver = vi.fn();
+    a.shell.extend({ handOver });
+    await onMessage(a, () => pause(4000).then(() => own.set('last', handOver.mock.calls.length)));
+    await pass(100);
+    await done(a.leave());
+    expect(other.get('last')).toBe(1);
+    await cluster.close();
+  });
+
+  test('a frozen tab leaves time for its cleanup after late moves', async () => {
+    const { cluster, member, gateway } = await withGateway();
+    const saved = vi.fn();
+    gateway.on('disconnected', () => pause(4000).then(saved));
+    const way = freezable(gateway);
+    const [frozen, late] = [cluster.connect(way), cluster.connect(gateway)];
+    await done(Promise.all([frozen.whenReady(), late.whenReady()]));
+    way.freeze();
+    member.handle(call, () => pause(2500));
+    late.request(call, 1).catch(ignore);
+    await pass(100);
+    await done(member.leave({ timeoutMs: 10_000 }));
+    expect(saved).toHaveBeenCalledTimes(2);
+    await done(cluster.close());
+  });
+
+  test.each([
+    ['client', 'a browser'],
+    ['client', 'the server'],
+    ['leaf', 'a browser'],
+    ['leaf', 'the server'],
+  ])('a frozen %s is cleaned up while %s reads a stream', async (kind, reader) => {
+    const cluster = await createTestCluster(1, { logger: recorder() });
+    const [member] = cluster.members as [Cluster];
+    const streams = createStreams(member);
+    streams.handle(answer, async function* ({ signal }) {
+      while (!signal.aborted) yield await pause(200);
+    });
+    const rules = { authorize: () => ({ user: 'ada' }), expose: [answer, { leaves: 'none' }] } as const;
+    const gateway = await createGateway(member, { url: 'ws://127.0.0.1/gossip', ...rules });
+    const way = freezable(gateway);
+    const frozen = kind === 'leaf' ? await done(cluster.addLeaf(way)) : cluster.connect(way);
+    if ('whenReady' in frozen) await done(frozen.whenReady());
+    const source = reader === 'the server' ? streams : clientStreams(cluster.connect(gateway));
+    Array.fromAsync(await done(source.open(answer, 1))).catch(ignore);
+    await pass(500);
+    expect(frozen.status).toBe('connected');
+    const saved = vi.fn();
+    gateway.on('disconnected', ({ id }) => pause(3500).then(() => saved(id)));
+    way.freeze();
+    await done(member.leave({ timeoutMs: 10_000 }));
+    expect(saved).toHaveBeenCalledWith(frozen.id);
+    await done(cluster.close());
+  });
+
+  test.each(['client', 'leaf'])('a %s that does not move stays for its request', async (kind) => {
+    const { cluster, member, gateway } = await withGateway();
+    const way = freezable(gateway);
+    const browser = kind === 'leaf' ? await done(cluster.addLeaf(way)) : cluster.connect(way);
+    const steps: string[] = [];
+    member.handle(call, () => pause(7500).then(() => steps.push('responded')));
+    gateway.on('disconnected', () => steps.push('disconnected'));
+    await pass(500);
+    const running = 'whenReady' in browser ? browser.request(call, 1) : browser.request(member.id, call, 1);
+    running.catch(ignore);
+    await pass(100);
+    way.freeze();
+    await done(member.leave({ timeoutMs: 10_000 }));
+    expect(steps).toEqual(['responded', 'disconnected']);
+    await done(cluster.close());
+  });
+
+  test("a leaf's handler is abandoned after 1 s", async () => {
+    const { cluster, gateway } = await withGateway();
+    const leaf = await done(cluster.addLeaf(gateway));
+    await done(onMessage(leaf, never));
+    await pass(100);
+    const startMs = Date.now();
+    expect(await done(leaf.leave().then(() => Date.now() - startMs))).toEqual(near(1000));
+    await done(cluster.close());
+  });
+
+  test.each([
+    ['client', 'moves'],
+    ['client', 'is frozen'],
+    ['leaf', 'moves'],
+    ['leaf', 'is frozen'],
+  ])('the slow cleanup of a %s that %s is saved', async (kind, fate) => {
+    const { cluster, member, gateway } = await withGateway();
+    const store = await createStore(member);
+    const saved = vi.fn();
+    gateway.on('disconnected', () => pause(4000).then(() => store.set('seen', 1).then(saved)));
+    const way = freezable(gateway);
+    const browser = kind === 'leaf' ? await done(cluster.addLeaf(way)) : cluster.connect(way);
+    if ('whenReady' in browser) await done(browser.whenReady());
+    await pass(500);
+    expect(browser.status).toBe('connected');
+    if (fate === 'is frozen') way.freeze();
+    await done(member.leave({ timeoutMs: 10_000 }));
+    expect(saved).toHaveBeenCalledOnce();
+    await done(cluster.close());
   });
 
   test.each([

@@ -56,7 +56,7 @@ async function stage(durable: boolean) {
     const hosts = [...world.backend.latenciesMs.keys()].slice(index, index + 1);
     world.backend.outages.add({ kind: 'silent', hosts });
   };
-  return { stores, apart, open, silence };
+  return { members, stores, apart, open, silence };
 }
 
 async function withLocks(durable: boolean) {
@@ -260,6 +260,102 @@ test('a slow write succeeds beside a release or resignation', async () => {
   await expect(done(Promise.all([own.set('slow', 1), lock.release()]))).resolves.toBeDefined();
   world.backend.stalledUntilMs = Date.now() + 500;
   await expect(done(Promise.all([own.set('slow', 2), pause(10).then(() => leader.resign())]))).resolves.toBeDefined();
+});
+
+test('a cancelled withLock holds on until writes are saved', async () => {
+  const { locks, stores } = await withLocks(true);
+  const stop = new AbortController();
+  const cancelled = new Promise((resolve) => stop.signal.addEventListener('abort', resolve));
+  void locks[0].withLock('x', () => cancelled, { signal: stop.signal });
+  await pass(100);
+  const order: string[] = [];
+  world.backend.stalledUntilMs = Date.now() + 1500;
+  const write = stores[0].set('slow', 1).then(() => order.push('saved'));
+  stop.abort();
+  await pass(1400);
+  expect((await done(locks[1].holder('x')))?.holder).toBeDefined();
+  await done(Promise.all([write, locks[1].withLock('x', () => order.push('next holder'))]));
+  expect(order).toEqual(['saved', 'next holder']);
+});
+
+test.each(['close', 'leave'])('%s() keeps a lock until writes are saved', async (end) => {
+  const { members, locks, stores } = await withLocks(true);
+  await done(locks[0].acquire('x'));
+  const next = locks[1].withLock('x', () => stores[1].get('count'));
+  world.backend.stalledUntilMs = Date.now() + 4000;
+  const write = stores[0].set('count', 1);
+  const ended = end === 'close' ? locks[0].close() : members[0]?.leave();
+  await pass(3500);
+  expect((await done(locks[2].holder('x')))?.holder).toBe(members[0]?.id);
+  expect(await done(Promise.all([next, write, ended]))).toEqual([1, undefined, undefined]);
+});
+
+test.each([true, false])('a lock outlasts the last save of a closing store: %s', async (isStoreFirst) => {
+  const { members, locks, stores } = await withLocks(true);
+  await done(locks[0].acquire('x'));
+  const next = locks[1].withLock('x', () => stores[1].get('count'));
+  world.backend.stalledUntilMs = Date.now() + 2500;
+  const write = stores[0].set('count', 1);
+  const closed = Promise.all((isStoreFirst ? [stores[0], locks[0]] : [locks[0], stores[0]]).map((one) => one.close()));
+  await pass(2000);
+  expect((await done(locks[2].holder('x')))?.holder).toBe(members[0]?.id);
+  expect(await done(Promise.all([next, write]))).toEqual([1, undefined]);
+  await done(closed);
+});
+
+test('a leadership outlasts the last save of a closing store', async () => {
+  const { elections, own, leader } = await withElection(true);
+  world.backend.stalledUntilMs = Date.now() + 2500;
+  const ended = Promise.all([own.set('slow', 1), own.close(), leader.close()]);
+  await pass(2400);
+  expect(elections.filter((one) => one.isLeader())).toEqual([]);
+  await done(ended);
+});
+
+test("a listener's write rejects if it outlasts the hold", async () => {
+  const { locks, stores } = await withLocks(true);
+  const { signal } = await done(locks[0].acquire('x'));
+  world.backend.stalledUntilMs = Date.now() + 13_000;
+  const write = new Promise((resolve) => {
+    signal.onabort = () => resolve(stores[0].set('late', 1, { timeoutMs: 30_000 }));
+  });
+  void locks[0].close();
+  await expect(done(write)).rejects.toMatchObject({ code: 'ERR_LOCK_LOST' });
+});
+
+test('a write rejects if a closing holder loses its lease', async () => {
+  const { locks, stores, apart } = await withLocks(true);
+  await done(locks[0].acquire('x'));
+  world.backend.stalledUntilMs = Date.now() + 6000;
+  const write = stores[0].set('late', 1);
+  void locks[0].close();
+  await pass(1500);
+  apart.add('m0');
+  await expect(done(write)).rejects.toMatchObject({ code: 'ERR_LOCK_LOST' });
+});
+
+test('a leaving leader stays until its writes are saved', async () => {
+  const { members, elections, own, index } = await withElection(true);
+  world.backend.stalledUntilMs = Date.now() + 3000;
+  const [write, left] = [own.set('slow', 1), members[index]?.leave()];
+  await pass(2900);
+  expect(elections.filter((one) => one.isLeader())).toEqual([]);
+  await done(Promise.all([write, left]));
+  await pass(1000);
+  expect(elections.filter((one) => one.isLeader())).toHaveLength(1);
+});
+
+test('a cancelled withLock gives up after one session', async () => {
+  const { locks, stores } = await withLocks(true);
+  const stop = new AbortController();
+  const held = locks[0].withLock('x', () => pause(200), { signal: stop.signal });
+  await pass(100);
+  world.backend.stalledUntilMs = Date.now() + 4500;
+  const write = stores[0].set('late', 1);
+  stop.abort();
+  await done(held);
+  expect(Date.now()).toBeLessThan(world.backend.stalledUntilMs);
+  await expect(done(write)).rejects.toMatchObject({ code: 'ERR_LOCK_LOST' });
 });
 
 test('a write that is saved in time may get its acks later', async () => {

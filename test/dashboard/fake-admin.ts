@@ -32,7 +32,7 @@ export function statusOf({ id, address, version }: MemberInfo, total: number): M
     counters: {
       messagesSent: total,
       broadcastsSent: 2 * total,
-      broadcastsReceived: 0,
+      broadcastsReceived: 7 * total,
       requestsSent: 3 * total,
       requestsReceived: 4 * total,
       framesSent: 5 * total,

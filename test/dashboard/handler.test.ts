@@ -227,6 +227,7 @@ test('rates skip new members, restarts and long gaps', () => {
   const [steady, restarted, added] = [member(1), member(2), member(3)];
   expect(meter([statusOf(steady, 100), statusOf(restarted, 900)], 0, 30_000)).toBeUndefined();
   const next = [statusOf(steady, 120), statusOf(restarted, 1), statusOf(added, 5000)];
-  expect(meter(next, 2000, 30_000)).toEqual({ messages: [10, 20], requests: [30, 40], frames: [50, 60] });
+  const rates = { messages: [10], broadcasts: [20, 70], requests: [30, 40], frames: [50, 60] };
+  expect(meter(next, 2000, 30_000)).toEqual(rates);
   expect(meter(next, 40_000, 30_000)).toBeUndefined();
 });

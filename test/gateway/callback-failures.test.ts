@@ -67,7 +67,7 @@ test('logs the exceptions of schemas after invalid data', async () => {
     await w.wait(ada.request(save, data).catch(ignore));
     await w.wait(ada.subscribe(data, { presence: data }).catch(ignore));
   }
-  await w.wait(cluster.send(cluster.id, note, 'direct'));
+  await w.wait(cluster.send(cluster.id, defineMessage('note'), 'direct'));
   await w.h.clock.advance(10);
   expect(logged(server)).toEqual([
     'schema of note: boom',

@@ -20,8 +20,8 @@ test.each([
 
 test.each([true, false])('a ban during authorize disconnects (late: %j)', (isLate) => {
   const access = new AccessControl({ epochMs: 0, now: () => 0, schedule: () => () => {} }, () => {});
-  const grant = access.open(() => {});
+  const grant = access.open(() => {}, {});
   access.disconnect({ user: 'ada' }, isLate);
-  const refusal = grant.admit({ id: crypto.randomUUID(), user: 'ada', expiresAt: undefined }, () => {});
+  const refusal = grant.admit({ id: crypto.randomUUID(), user: 'ada', expiresAt: undefined });
   expect(refusal?.[1]).toBe(DISCONNECTED);
 });

@@ -1,4 +1,5 @@
 /** An operator changes one limit of a gateway. Each call then succeeds or rejects, and no connection loops. */
+
 import { describe, expect } from 'vitest';
 import type { Subscription } from '../../src/client/index.js';
 import { CHANNEL_LIMITS, CONNECTIONS_PER_USER_MAX, DEFAULT_CONNECTION_LIMITS } from '../../src/gateway/admission.js';
@@ -9,6 +10,7 @@ import { createStore } from '../../src/modules/store/store.js';
 import { Random } from '../../src/protocol/random.js';
 import { webSocketTransport } from '../../src/transport/websocket/websocket.js';
 import { ask, chat, clientWorld } from '../client/world.js';
+import { savedCopy } from '../support/saved-copy.js';
 import { seeded } from '../support/sim/seeded.js';
 import { SlowLink } from '../support/slow-link.js';
 
@@ -50,7 +52,7 @@ async function start(change: GatewayInput) {
   near.cluster.handle(ask, take);
   far.cluster.on(note, take);
   (await w.wait(far.channels.subscribe('room'))).on(chat, take);
-  const [saved] = [await createStore(far.cluster), await createStore(near.cluster)];
+  const [saved] = [await w.wait(createStore(far.cluster)), await w.wait(createStore(near.cluster))];
 
   const links = [new SlowLink(w.h.clock, 2e7, 20), new SlowLink(w.h.clock, 2e7, 20)] as const;
   const socketOf = (link: SlowLink) =>
@@ -60,7 +62,7 @@ async function start(change: GatewayInput) {
   const leaf: Cluster = await w.h.leaf(new Map([[URL, near.gateway]]), { transport, preset: 'lan' });
   await w.wait(leaf.join());
   const channels = createChannels(leaf);
-  const store = await createStore(leaf);
+  const store = await createStore(leaf, { storage: savedCopy() });
   const rooms = await w.wait(Promise.all([client.subscribe('room'), channels.subscribe('room')]), 20_000);
 
   const calls: Record<string, Call> = {

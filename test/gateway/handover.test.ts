@@ -9,6 +9,7 @@ const STUCK: Check = {
   hasRequests: false,
   hasAskedAll: true,
   isLast: true,
+  isLate: false,
 };
 
 function run(checks: Partial<Check>[]) {

@@ -381,7 +381,7 @@ test('a renewal as another user is refused too', async () => {
 
 test('metadata, locks and open stores wait for their user', async () => {
   const { w, leaf, logIn, cluster } = await start();
-  const open = (name: string) => Promise.all([createStore(cluster, { name }), createStore(leaf, { name })]);
+  const open = (name: string) => w.wait(Promise.all([createStore(cluster, { name }), createStore(leaf, { name })]));
   const [kept, closed] = [await open('kept'), await open('closed')];
   const options = { voters: [cluster.id], clock: w.h.clock };
   await w.wait(createLocks(cluster, options));

@@ -1,4 +1,5 @@
 /** Each beginner's mistake gets one message with its fix, and similar correct programs get none. */
+
 import { expect, test } from 'vitest';
 import type { GatewayInput } from '../../src/gateway/gateway.js';
 import { defineMessage } from '../../src/index.js';
@@ -8,6 +9,7 @@ import { createStore } from '../../src/modules/store/store.js';
 import { openLeaf } from '../client/both-kinds.js';
 import { ask, chat, clientWorld, range } from '../client/world.js';
 import { recorder } from '../support/cluster-harness.js';
+import { savedCopy } from '../support/saved-copy.js';
 
 const ignore = () => {};
 const once = (text: string) => [expect.stringContaining(text)];
@@ -83,7 +85,7 @@ test.each([
 test.each([{}, { members: () => true }])('both ends name a read-only store that a leaf writes', async (options) => {
   const w = await start({ expose: [{ store: 'board' }] });
   const own = await createStore(w.cluster, { name: 'board', clock: w.h.clock });
-  const tab = await createStore(await w.leaf(), { name: 'board', clock: w.h.clock, ...options });
+  const tab = await createStore(await w.leaf(), { name: 'board', clock: w.h.clock, storage: savedCopy(), ...options });
   // Later writes throw, and never reach the gateway.
   const early = tab.set('key', 2, { acks: 1 }).catch(({ code }) => code);
   await w.thrice(() => own.set('key', 1));
@@ -98,9 +100,10 @@ test.each([
   { name: 'only leaves share', more: [{ leaves: true } as const] },
 ])('a store that $name warns only if mistaken', async ({ opens, more = [], expected = [] }) => {
   const w = await start({ expose: [{ store: 'default', write: true }, ...more] });
-  const tab = await createStore(await w.leaf(), { clock: w.h.clock });
+  const opening = createStore(await w.leaf(), { clock: w.h.clock });
   await w.h.clock.advance(2000);
   if (opens) await createStore(w.cluster, { clock: w.h.clock });
+  const tab = await w.h.within(opening, 5000);
   await w.thrice(() => tab.set('key', 1));
   expect(warnings(w.log)).toEqual(expected);
 });
@@ -115,7 +118,8 @@ test('one kind of mistake warns of at most 100 types', async () => {
 test('names that a leaf invents share one log line', async () => {
   const w = await start();
   const leaf = await w.leaf();
-  for (const at of range(10)) await createStore(leaf, { name: `store${at}`, clock: w.h.clock });
+  for (const at of range(10))
+    await expect(createStore(leaf, { name: `store${at}`, clock: w.h.clock })).rejects.toThrow('option expose');
   await w.h.clock.advance(2000);
   for (const at of range(10)) await w.wait(leaf.broadcast(defineMessage(`type${at}`), 1).catch(ignore));
   await w.thrice(() => expect(leaf.broadcast(chat, 1)).rejects.toThrow('option expose'));

@@ -18,7 +18,7 @@ async function start() {
       const [user = '', scope] = ticket.split(' in ');
       return { user, ...(scope && { scope }) };
     },
-    authorizeChannel: () => true,
+    authorizeChannel: () => ({ read: true, write: true, presence: true, shared: true }),
     onPublish: ({ data, from }) => void saved.push(`${data}: ${from.user} in ${from.scope}`),
     sharedState: ({ scope }) => ({ entries: () => [[`${scope}`, 1] as const], watch: () => () => {} }),
     expose: [chat, save],

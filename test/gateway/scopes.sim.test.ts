@@ -1,8 +1,10 @@
 /**
  * Leaves and clients of two tenants and of no scope use every way to send and to receive, with the rules of the rooms
  * guide, while they lose connections and move between two gateways. Everything of a scope contains that scope's mark,
- * and no connection may receive another scope's mark or ids.
+ * and no connection may receive another scope's mark or ids. With careless rules, all tenants have the same names for
+ * users and for one more channel, and servers also send without naming a tenant.
  */
+
 import { expect, onTestFinished } from 'vitest';
 import { type Client, clientStreams } from '../../src/client/index.js';
 import { type Cluster, defineMessage, defineRequest, defineStream } from '../../src/index.js';
@@ -15,6 +17,7 @@ import { createStore } from '../../src/modules/store/store.js';
 import { createStreams } from '../../src/modules/streams/index.js';
 import { Random } from '../../src/protocol/random.js';
 import { createTestCluster } from '../../src/testing/index.js';
+import { savedCopy } from '../support/saved-copy.js';
 import { seeded } from '../support/sim/seeded.js';
 import { bytesOfId, tap } from './scope-taps.js';
 
@@ -54,7 +57,7 @@ interface Tab {
   act(): void;
 }
 
-async function run(seed: number): Promise<void> {
+async function run(seed: number, isCareless = false): Promise<void> {
   const random = new Random(seed);
   const pick = <T>(items: readonly T[]) => items[random.below(items.length)] as T;
   const net = await createTestCluster(2, { logger: {}, tags: ['worker'] });
@@ -66,6 +69,7 @@ async function run(seed: number): Promise<void> {
   const tabs: Tab[] = [];
   const voters = [net.members[0]?.id as string];
 
+  const rooms = [...SCOPES.map((tenant) => `${tenant}/room`), ...(isCareless ? ['room'] : [])];
   let round = 0;
   /** The same in all scopes. A cancelled id stays cancelled, so each round has its own. */
   const keptId = () => `report${round}`;
@@ -81,11 +85,11 @@ async function run(seed: number): Promise<void> {
         net.addGateway(cluster, {
           authorize({ ticket }) {
             const [scope = '', name] = ticket.split('/');
-            const login = { user: `${scope}/${name}${markOf(scope)}`, tags: ['red'] };
+            const login = { user: isCareless ? `${name}` : `${scope}/${name}${markOf(scope)}`, tags: ['red'] };
             return scope === NONE ? login : { ...login, scope };
           },
-          authorizeChannel: (from, name) => name === `${from.scope ?? NONE}/room`,
-          snapshot: (_from, name) => `snapshot ${markOf(name.split('/')[0])}`,
+          authorizeChannel: (from, name) => name === `${from.scope ?? NONE}/room` || (isCareless && name === 'room'),
+          snapshot: (_from, name) => `snapshot ${markOf(name === 'room' ? NONE : name.split('/')[0])}`,
           sharedState: (_from, name) => shared.map(name),
           expose: [
             ...([{ leaves: true }, { message: chat, broadcast: true, direct: true }] as const),
@@ -128,8 +132,8 @@ async function run(seed: number): Promise<void> {
     const read = async (chunks: AsyncIterable<string> | undefined) => {
       for await (const chunk of chunks ?? []) got(chunk);
     };
-    const subscribe = async (tenant: string) => {
-      const room = await channels.subscribe<string>(`${tenant}/room`, { presence: text('presence') });
+    const subscribe = async (name: string) => {
+      const room = await channels.subscribe<string>(name, { presence: text('presence') });
       room.on(chat, ({ data }) => got(data));
       room.on('snapshot', got);
       room.on('state', (entries) => got(entries.get('key')));
@@ -140,8 +144,8 @@ async function run(seed: number): Promise<void> {
     };
     (channels as Client).on(chat, ({ data }) => got(data));
     const calls: (() => unknown)[] = [
-      ...SCOPES.map((tenant) => () => subscribe(tenant)),
-      ...SCOPES.map((tenant) => () => (channels as Client).publish(`${tenant}/room`, chat, text('one-off'))),
+      ...rooms.map((name) => () => subscribe(name)),
+      ...rooms.map((name) => () => (channels as Client).publish(name, chat, text('one-off'))),
       async () => got(await (browser as Client).request(echo, text('request'))),
       async () => read(await streams.open(report, text('stream'))),
       async () => read(await streams.open(report, text('kept'), { id: keptId() })),
@@ -160,7 +164,7 @@ async function run(seed: number): Promise<void> {
       const group = createGroup(leaf, { tag: 'red' });
       const ring = createRing(leaf, { tag: 'worker' });
       // They start before the leaf knows its scope.
-      const store = createStore(leaf, { name: 'open', durable: false });
+      const store = createStore(leaf, { name: 'open', storage: savedCopy() });
       const locks = createLocks(leaf, { voters });
       quietly(() => createElection(leaf, { name: 'boss', voters }));
       const peers = () => leaf.members().filter(({ via, id }) => via && id !== leaf.id);
@@ -203,6 +207,13 @@ async function run(seed: number): Promise<void> {
       quietly(() => channels.publish(`${scope}/room`, chat, `server publish ${mark}`));
       quietly(() => channels.sendToUser(`${scope}/ada${mark}`, chat, `user ${mark}`));
       if (scope !== NONE) quietly(() => cluster.broadcast(chat, `server broadcast ${mark}`, { tag: `scope=${scope}` }));
+    }
+    if (isCareless) {
+      // Browsers without a scope get these.
+      const text = `careless ${markOf()}`;
+      quietly(() => cluster.broadcast(chat, text));
+      quietly(() => channels.sendToUser('ada', chat, text));
+      quietly(() => channels.publish('room', chat, text));
     }
     for (const member of cluster.members())
       if (member.via) quietly(() => cluster.send(member, chat, `server send ${markOf(member.scope)}`));
@@ -266,8 +277,9 @@ async function run(seed: number): Promise<void> {
   for (const key of servers[0]?.store.keys() ?? [])
     if ((ids.get(key) ?? NONE) !== NONE) problems.add('a leaf with a scope wrote to the store');
   expect([...problems]).toEqual([]);
-  expect(WAYS.filter((way) => !worked.has(way))).toEqual([]);
+  expect(WAYS.filter((way) => !worked.has(way))).toEqual(isCareless ? ['leaf user', 'client user'] : []);
   expect(tabs.filter(({ browser }) => browser.status !== 'connected')).toEqual([]);
 }
 
 seeded()('no browser receives a byte of another scope', 5, run);
+seeded()('nor does one with careless names and broadcasts', 5, (seed) => run(seed, true));

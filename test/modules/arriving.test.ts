@@ -1,4 +1,5 @@
 /** Modules still count on a server that has not appeared, because its large metadata is on its way. */
+
 import { expect, test, vi } from 'vitest';
 import { defineStream } from '../../src/client/index.js';
 import { ModuleHost } from '../../src/cluster/module-host.js';
@@ -12,6 +13,7 @@ import { createStore } from '../../src/modules/store/store.js';
 import { createStreams } from '../../src/modules/streams/index.js';
 import type { Core } from '../../src/protocol/member.js';
 import { code, Harness, recorder } from '../support/cluster-harness.js';
+import { savedCopy } from '../support/saved-copy.js';
 
 const metadata = { key: 'k'.repeat(1000) };
 /** A member that crashes is declared dead before the wait for its metadata ends. */
@@ -272,7 +274,7 @@ test("it gets a leaf's last write, also without a broadcast", async () => {
   for (const { shell } of [seed, member]) vi.spyOn((shell.core as Core).sync, 'onPull').mockReturnValue();
   await h.within(member.join(seed.address), 1000);
   await h.clock.advance(400);
-  const store = await h.within(createStore(leaf, options), 1000);
+  const store = await h.within(createStore(leaf, { ...options, storage: savedCopy() }), 1000);
   await h.within(store.set('key', 1), 100);
   expect(leaf.member(member.id)).toBeUndefined();
   await h.within(leaf.leave(), 5000);

@@ -51,7 +51,7 @@ test('a broadcast flood with crashes, partitions and joins', () => {
   sim.join(sim.addMember({ tags: ['late'] }), 0);
   sim.leave(5);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 663de5afec26e2e9, told bec9be21, counters 87cafe11"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames eab0bdb1a739eebe, told bec9be21, counters 87cafe11"`);
 });
 
 test('Go peers among members', () => {
@@ -63,7 +63,7 @@ test('Go peers among members', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 65ab5142d03f8933, told a86a9e98, counters 899041ce"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 76b9da2b0ddd9035, told a86a9e98, counters 899041ce"`);
 });
 
 test('leaves whose gateway dies', () => {
@@ -75,5 +75,5 @@ test('leaves whose gateway dies', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 3eec0d681d2ed370, told f8336e56, counters 0335e9c1"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 3b71e217cac224f2, told f8336e56, counters 0335e9c1"`);
 });

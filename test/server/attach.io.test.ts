@@ -1,8 +1,9 @@
 /** `attach` on plain servers. The tests with real plug-ins and other runtimes are in `system/frameworks`. */
 import { once } from 'node:events';
-import { createServer, get, type Server as HttpServer } from 'node:http';
+import { createServer, get, type Server as HttpServer, request as httpRequest } from 'node:http';
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2';
 import { type AddressInfo, connect as connectTcp, type Server as NetServer, type Socket } from 'node:net';
+import { Readable } from 'node:stream';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { connect } from '../../src/client/index.js';
@@ -281,6 +282,55 @@ test('upgrades that a second server forwards reach the gateway', async () => {
   second.on('upgrade', main.emit.bind(main, 'upgrade'));
   server.attach(main);
   expect(await greet(await listen(second))).toBe('gateway');
+});
+
+/** As Fastify 5.12.13 listens at the second address of `localhost`. @returns its port. */
+function listenBeside(main: HttpServer): Promise<number> {
+  const second = createServer((_request, response) => response.writeHead(404).end());
+  if (main.listenerCount('upgrade') > 0) second.on('upgrade', main.emit.bind(main, 'upgrade'));
+  return listen(second);
+}
+
+test('a second address has the gateway and its login check', async () => {
+  const { server } = await start();
+  const main = createServer();
+  server.attach(main);
+  const port = await listenBeside(main);
+  expect(await greet(port)).toBe('gateway');
+  main.on('upgrade', (_request, socket) => socket.end(response(401)));
+  expect(await handshake(port)).toBe(401);
+});
+
+test('a second address serves other offers as plain requests', async () => {
+  const { server } = await start();
+  const main = createServer(async (request, response) => {
+    const body = (await request.toArray()).join('');
+    Readable.from([body, 'x'.repeat(1e6), '.']).pipe(response);
+  });
+  server.attach(main);
+  const port = await listenBeside(main);
+  const headers = { connection: 'upgrade', upgrade: 'h2c' };
+  const [reply] = await once(httpRequest({ port, host: '127.0.0.1', method: 'POST', headers }).end('body'), 'response');
+  expect((await reply.toArray()).join('').replace(/x+/, '')).toBe('body.');
+  expect(await handshake(port, '/other')).toBe(200);
+});
+
+test('a second address responds to the expectation of an offer', async () => {
+  const { server } = await start();
+  const main = createServer((request, response) => request.pipe(response));
+  server.attach(main);
+  const port = await listenBeside(main);
+  const post = async (expected: string) => {
+    const headers = { connection: 'upgrade', upgrade: 'h2c', expect: expected };
+    const request = httpRequest({ port, host: '127.0.0.1', method: 'POST', headers }).on('error', () => {});
+    request.on('continue', () => request.end('body'));
+    const [reply] = await once(request, 'response');
+    return [reply.statusCode, (await reply.toArray()).join('')];
+  };
+  expect(await post('100-continue')).toEqual([200, 'body']);
+  expect(await post('other')).toEqual([417, '']);
+  main.on('checkContinue', (_request, response) => response.writeHead(413).end());
+  expect(await post('100-continue')).toEqual([413, '']);
 });
 
 test('a server with only HTTP/2 warns, and survives a GET', async () => {

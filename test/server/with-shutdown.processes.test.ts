@@ -174,6 +174,75 @@ test.concurrent('hot reloads and several members share one shutdown', async () =
   expect(printed.match(/^(edit|handlers).*/gm)).toEqual(['handlers: 1', 'edit 20 closed,closed']);
 });
 
+test.concurrent('each beforeExit runs once, in order, despite a failure', async () => {
+  const code = `${PRELUDE}
+    const [orders, metrics] = ['orders', 'metrics'].map((name) => async () => {
+      await sleep(name === 'orders' ? 100 : 0);
+      console.log('saved', name);
+    });
+    const fails = () => Promise.reject(new Error('no database'));
+    for (const beforeExit of [orders, fails, metrics, orders, undefined])
+      await listen(withShutdown(await startServer(), () => {}, { noticeMs: 0, beforeExit }));
+    stop();`;
+  const program = new Program(process.execPath, ['--input-type=module', '-e', code]);
+  expect(await program.ended, program.printed).toBe(1);
+  expect(program.printed.match(/^saved.*/gm)).toEqual(['saved orders', 'saved metrics']);
+});
+
+test.concurrent('a hot reload replaces only its own beforeExit', async () => {
+  const code = `
+    const saves = (name) => ({ noticeMs: 0, beforeExit: () => console.log('saved', name) });
+    async function metrics() {
+      await listen(withShutdown(await startCluster(), () => {}, saves('metrics')));
+    }
+    async function main(edit) {
+      const cluster = await startCluster({ logger: {} });
+      for (const name of ['orders', 'carts']) withShutdown(cluster, () => {}, saves(name + edit));
+    }
+    await main(1);
+    await metrics();
+    await main(2);
+    stop();
+  `;
+  const printed = await run(code, { NODE_ENV: 'development' });
+  expect(printed.match(/(?<=^saved ).*/gm)).toEqual(['metrics', 'orders2', 'carts2']);
+});
+
+test.concurrent.for([
+  ['asks for the server again', `await serve('orders'); await serve('carts');`, ['orders', 'carts']],
+  ['has no beforeExit', `await serve('orders'); await serve();`, ['orders']],
+  ['reloads without one', `await serve('orders', { expose: [] }); await serve(undefined, { expose: [] });`, ['orders']],
+] as const)('a later call that %s drops nothing', async ([, calls, saved]) => {
+  const code = `
+    async function serve(name, options) {
+      const beforeExit = name && (() => console.log('saved', name));
+      await listen(withShutdown(await startServer(options), () => {}, { noticeMs: 0, beforeExit }));
+    }
+    ${calls}
+    stop();
+  `;
+  expect((await run(code, { NODE_ENV: 'development' })).match(/(?<=^saved ).*/gm)).toEqual(saved);
+});
+
+test.concurrent('browsers stay until the HTTP requests have ended', async () => {
+  const printed = await run(`
+    import { connect } from 'isogossip/client';
+    const server = await startServer({ authorize: () => true, expose: [] });
+    server.gateway.on('disconnected', () => console.log('step: disconnected'));
+    async function routes(_request, response) {
+      stop();
+      await sleep(2500);
+      console.log('step: responded, listening:', http.listening);
+      response.end();
+    }
+    const { http, url } = await listen(withShutdown(server, routes, { noticeMs: 0, requestsMs: 60_000 }));
+    server.attach(http);
+    await connect({ gateways: url.replace('http', 'ws') + '/gossip', logger: {} }).whenReady();
+    await fetch(url);
+  `);
+  expect(printed.match(/(?<=^step: ).*/gm)).toEqual(['responded, listening: false', 'disconnected']);
+});
+
 test.concurrent('a port that members use stays open, and refuses routes', async () => {
   const PORT = `${await freePort()}`;
   const code = `

@@ -21,6 +21,8 @@ interface Given {
   aheadMs?: number;
   /** It compresses payloads of at least this size with snappy. */
   compressFrom?: number;
+  /** It writes S2 instead. */
+  s2?: boolean;
 }
 
 export class MemoryGoPeer extends GoPeer {
@@ -35,12 +37,12 @@ export class MemoryGoPeer extends GoPeer {
     private readonly transport: Transport,
     private readonly given: Given,
   ) {
-    const { version, aheadMs = 0, compressFrom } = given;
+    const { version, aheadMs = 0, compressFrom, s2 } = given;
     super(
       id,
       address,
       {},
-      { codec: shamaton(), version, compressFrom },
+      { codec: shamaton(), version, compressFrom, s2 },
       new Random(7),
       harness.clock.epochMs + aheadMs,
     );
@@ -69,6 +71,11 @@ export class MemoryGoPeer extends GoPeer {
     });
     peer.start();
     return peer;
+  }
+
+  /** Closes its transport without a word, which frees its address. */
+  async crash(): Promise<void> {
+    await this.transport.close();
   }
 
   get nowMs(): number {

@@ -5,9 +5,9 @@ import * as main from '../../src/index.js';
 import * as websocket from '../../src/transport/websocket/websocket.js';
 import { Harness, recorder } from './cluster-harness.js';
 import { Device } from './device.js';
-import { trusting } from './trusting.js';
+import { TRUSTING } from './trusting.js';
 
-const TODAY = { name: 'today', '.': main, './gateway': gateway, './transport/websocket': websocket };
+const TODAY = { '.': main, './gateway': gateway, './transport/websocket': websocket };
 type Version = Omit<typeof TODAY, '.'> & { '.': Pick<typeof main, 'createCluster'> };
 
 const URL = 'wss://balancer/';
@@ -62,7 +62,7 @@ export class TabWorld {
       this.#servers.splice(this.#servers.indexOf(cluster), 1);
       return cluster.close();
     };
-    const own = await version['./gateway'].createGateway(cluster, { ...trusting(version), url: URL, ...options });
+    const own = await version['./gateway'].createGateway(cluster, { ...TRUSTING, url: URL, ...options });
     return { cluster, gateway: own, device, log, notes: listen(cluster), kill };
   }
 

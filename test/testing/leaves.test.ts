@@ -129,6 +129,7 @@ test('a leaf joins under paused fake timers in 1970', async () => {
   const leaf = await addLeaf(gateways);
   await leaf.join();
   expect(await leaf.request(server.id, double, 1)).toBe(2);
+  await createStore(server);
   await (await createStore(leaf)).set('vote', 5);
   await close();
   expect(vi.getTimerCount()).toBe(0);

@@ -21,8 +21,8 @@ const changes = [
 
 const FROM_CLIENT: [ToGateway, string][] = [
   [
-    { kind: 'hello', secret: new Uint8Array(16).fill(9), codec: 'msgpack', ticket: 'secret' },
-    '301009090909090909090909090909090909076d73677061636b06736563726574',
+    { kind: 'hello', secret: new Uint8Array(16).fill(9), codec: 'msgpack', ticket: 'secret', revision: 6 },
+    '301009090909090909090909090909090909076d73677061636b0673656372657406',
   ],
   [
     { kind: 'subscribe', call, subscription: 200, channel: 'room', position, presence: payload },
@@ -43,9 +43,16 @@ const FROM_CLIENT: [ToGateway, string][] = [
 ];
 
 const terms = { messages: 200, bytes: 4_194_304, payloadBytesMax: 1000 };
+const offer = { terms, revision: 6, payloadOption: 'o', frameBytesMax: 2000 };
 const FROM_GATEWAY: [ToClient, string][] = [
-  [{ kind: 'welcome', id: 'id', user: 'ada', pingIntervalMs: 10_000, terms }, '300269640103616461904ec80180808002e807'],
-  [{ kind: 'welcome', id: 'id', user: undefined, pingIntervalMs: 1, terms }, '300269640001c80180808002e807'],
+  [
+    { kind: 'welcome', id: 'id', user: 'ada', pingIntervalMs: 10_000, ...offer },
+    '300269640103616461904ec80180808002e80706016fd00f',
+  ],
+  [
+    { kind: 'welcome', id: 'id', user: undefined, pingIntervalMs: 1, ...offer },
+    '300269640001c80180808002e80706016fd00f',
+  ],
   [{ kind: 'done', call, payload }, '3101050103010203'],
   [{ kind: 'done', call: 1, payload: undefined }, '31000100'],
   [
@@ -90,10 +97,10 @@ test.each(FROM_GATEWAY)('gateway packet %# keeps its bytes', (packet, hex) => {
   expect(encodeForClient(packet, new Writer())).toEqual(bytesOf(hex));
 });
 
-test('hello and welcome append the revision, and later fields are ignored', () => {
+test('welcome appends two fields, and later fields are ignored', () => {
   for (const [codec, [packet, hex], fields, appended] of [
-    [TO_GATEWAY, FROM_CLIENT[0], { revision: 7 }, '07'],
-    [TO_CLIENT, FROM_GATEWAY[0], { revision: 7, payloadOption: 'a', frameBytesMax: 9, scope: 'b' }, '070161090162'],
+    [TO_GATEWAY, FROM_CLIENT[0], {}, ''],
+    [TO_CLIENT, FROM_GATEWAY[0], { scope: 'b', maySleep: true }, '016201'],
   ] as [typeof TO_GATEWAY, [ToGateway, string], object, string][]) {
     const later = { ...packet, ...fields };
     expect(codec.encode(later, new Writer())).toEqual(bytesOf(`${hex}${appended}`));

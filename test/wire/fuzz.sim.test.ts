@@ -10,7 +10,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { afterAll, assert, beforeAll, describe, test } from 'vitest';
 import { GossipError } from '../../src/base/errors.js';
-import { DEFAULT_LIMITS } from '../../src/base/limits.js';
+import { DEFAULT_LIMITS, rowsMax } from '../../src/base/limits.js';
 import { aesGcm } from '../../src/cipher/aes-gcm.node.js';
 import { PRESETS } from '../../src/cluster/options.js';
 import type { Codec } from '../../src/codec/codec.js';
@@ -223,7 +223,7 @@ function createMember() {
   return {
     core,
     bounds: {
-      members: limits.membersMax,
+      members: rowsMax(limits),
       // A join that the application requests is exempt from the limit on unauthenticated peers.
       contactsPending: limits.pendingContactsMax + 1,
       requestsPending: limits.pendingRequestsMax,

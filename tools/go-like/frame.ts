@@ -6,14 +6,14 @@ import type { GoCodec } from './values.js';
 
 const COMPRESSED = 0x8000;
 const REPLY_EXPECTED = 0x4000;
-/** Since v0.22 the packet opens a stream; before that the highest bit of the header's length. */
+/** Since v0.23 the packet opens a stream; before that the highest bit of the header's length. */
 const STREAM = 0x2000;
 const HEADER_BYTES = 0x1fff;
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 
-/** The modelled versions of the Go library. Each represents all versions up to the next. */
-export const VERSIONS = ['0.12', '0.21', '0.31'] as const;
+/** The modelled versions of the Go library. They stand for v0.12.7, v0.31.1 and v0.34.0. */
+export const VERSIONS = ['0.12', '0.31', '0.34'] as const;
 export type GoVersion = (typeof VERSIONS)[number];
 
 /** The wire settings that a cluster shares, and this peer's version. */
@@ -23,8 +23,15 @@ export interface Format {
   codec: GoCodec;
   /** Compress payloads of at least this size with snappy. */
   compressFrom?: number | undefined;
+  /** Write S2 instead of snappy. Every peer reads both. */
+  s2?: boolean | undefined;
   /** The AES key: 16, 24 or 32 bytes. */
   key?: Uint8Array | undefined;
+}
+
+/** Whether a peer has this version or a later one. */
+export function since(version: GoVersion, format: Format): boolean {
+  return VERSIONS.indexOf(format.version ?? '0.12') >= VERSIONS.indexOf(version);
 }
 
 /** One packet, its payload still encoded. */
@@ -39,7 +46,7 @@ export function encodeFrame(packet: GoPacket, format: Format, nonce?: Uint8Array
   let payload = view(packet.payload);
   let flags = head.length | (packet.replyExpected ? REPLY_EXPECTED : 0);
   if (format.compressFrom !== undefined && payload.length >= format.compressFrom) {
-    const compressed = compress(payload);
+    const compressed = compress(payload, format.s2);
     if (compressed.length < payload.length) {
       payload = compressed;
       flags |= COMPRESSED;
@@ -59,7 +66,7 @@ export function decodeFrame(frame: Uint8Array, format: Format): GoPacket {
   const bytes = view(frame);
   const flags = bytes.readUInt16LE();
   const body = format.key ? open(bytes.subarray(2), format.key) : bytes.subarray(2);
-  if (format.version === '0.31' && flags & STREAM) throw new Error('a stream, which is not modelled');
+  if (since('0.31', format) && flags & STREAM) throw new Error('a stream, which is not modelled');
   const headerBytes = flags & (HEADER_BYTES | STREAM);
   if (body.length < headerBytes) throw new Error('the frame is shorter than its header');
   const payload = body.subarray(headerBytes);

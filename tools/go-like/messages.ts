@@ -91,7 +91,7 @@ export interface Header {
   ttl: number;
 }
 
-/** A node's capabilities, since v0.22. Each message that can carry them replaces the previous ones. */
+/** A node's capabilities, since v0.26. Each message that can carry them replaces the previous ones. */
 export interface Abilities {
   /** It reads keyed encryption, with windows of this many seconds. */
   keyWindow?: number | undefined;
@@ -129,12 +129,21 @@ export interface StateEntry {
   address: string;
   state: GoState;
   stateTime: bigint;
+  /** Since v0.32. */
+  metadata?: GoMetadata | undefined;
+  metadataTime?: bigint | undefined;
 }
 
-export interface MetadataUpdate extends Abilities {
+/** What a node says about itself in metadata updates and pongs. */
+export interface OwnState extends Abilities {
   metadataTime: bigint;
   metadata: GoMetadata;
   state: GoState;
+}
+
+export interface MetadataUpdate extends OwnState {
+  /** Since v0.31.1. */
+  address?: string | undefined;
 }
 
 export interface Ping extends Abilities {
@@ -142,7 +151,10 @@ export interface Ping extends Abilities {
   address: string;
 }
 
-export interface Pong extends Ping, MetadataUpdate {}
+export interface Pong extends Ping, OwnState {
+  /** Identifies the process, since v0.32. */
+  incarnation?: bigint | undefined;
+}
 
 /** One kind of message: encodes and decodes a whole header or payload. */
 export interface Message<T> {
@@ -196,13 +208,21 @@ export const joinReply = struct<JoinReply>({
   ...abilities,
 });
 export const pushPull = message(
-  list<StateEntry>({ id: ['id', id], address: ['addr', text], state: ['s', state], stateTime: ['sct', time] }),
+  list<StateEntry>({
+    id: ['id', id],
+    address: ['addr', text],
+    state: ['s', state],
+    stateTime: ['sct', time],
+    metadata: ['md', optional(map)],
+    metadataTime: ['mdts', optional(time)],
+  }),
 );
 export const metadataUpdate = struct<MetadataUpdate>({
   metadataTime: ['mdts', time],
   metadata: ['md', map],
   state: ['state', state],
   ...abilities,
+  address: ['addr', optional(text)],
 });
 export const ping = struct<Ping>({ id: ['sid', id], address: ['addr', text], ...abilities });
 export const pong = struct<Pong>({
@@ -212,4 +232,5 @@ export const pong = struct<Pong>({
   metadata: ['md', map],
   state: ['state', state],
   ...abilities,
+  incarnation: ['inc', optional(time)],
 });

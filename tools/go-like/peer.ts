@@ -1,10 +1,11 @@
 /**
- * A model of a Go peer, based on the library's source (v0.12.7) and the wire differences of v0.21 and v0.31. Simulations and the stand-in
+ * A model of a Go peer, based on the library's source (v0.12.7) and the differences of v0.31.1 and v0.34.0. Simulations and the stand-in
  * on real sockets share it. Subclasses supply the clock, timers, transports and application.
  */
 import { type MemberId, NOBODY } from '../../src/base/member-id.js';
 import type { Random } from '../../src/protocol/random.js';
-import { decodeFrame, encodeFrame, type Format, type GoPacket } from './frame.js';
+import { GoLikeElection } from './election.js';
+import { decodeFrame, encodeFrame, type Format, type GoPacket, since } from './frame.js';
 import * as messages from './messages.js';
 import { type GoMetadata, type GoState, type Message, TYPE } from './messages.js';
 import { type GoNode, GoTable } from './table.js';
@@ -45,6 +46,8 @@ const SUSPECT_MS = 1500;
 const SUSPECT_RETRY_MS = 1000;
 const DEAD_MS = 15_000;
 const DEAD_RETRY_MS = 30_000;
+/** Since v0.32. */
+const QUICK_DEAD_RETRY_MS = 5000;
 const DEAD_RETRY_FOR_MS = 600_000;
 /** How long a peer remembers a message id, to drop further copies. */
 export const HISTORY_MS = 30_000;
@@ -62,6 +65,7 @@ export abstract class GoPeer {
   /** Members that announced keyed encryption or persistent connections. A real peer would use formats with them that are not modelled. */
   readonly able = new Set<MemberId>();
   metadata: GoMetadata;
+  election: GoLikeElection | undefined;
   #seeds: string[] = [];
   #lastTime = 0n;
   #metadataTime = 0n;
@@ -118,6 +122,7 @@ export abstract class GoPeer {
   protected start(): void {
     this.state = 'alive';
     this.table.clear();
+    this.election = undefined;
     this.#seeds = [];
     this.#joinQueue = [];
     this.#joinsUnderWay = 0;
@@ -127,7 +132,8 @@ export abstract class GoPeer {
     this.#every(STATE_GOSSIP_MS, STATE_GOSSIP_MS / 2, () => this.#exchangeStates());
     this.#every(HEALTH_CHECK_MS, 0, () => this.#check('alive', (node) => this.nowMs - node.heardMs > SUSPECT_MS));
     this.#every(SUSPECT_RETRY_MS, 0, () => this.#check('suspect', () => true));
-    this.#every(DEAD_RETRY_MS, 0, () => this.#check('dead', (node) => this.table.ageMs(node) < DEAD_RETRY_FOR_MS));
+    const deadRetryMs = since('0.34', this.format) ? QUICK_DEAD_RETRY_MS : DEAD_RETRY_MS;
+    this.#every(deadRetryMs, 0, () => this.#check('dead', (node) => this.table.ageMs(node) < DEAD_RETRY_FOR_MS));
     this.#every(CLEANUP_MS, CLEANUP_MS / 4, () => {
       for (const node of this.table.in('leaving'))
         if (this.table.ageMs(node) > LEAVING_MS) this.table.setState(node, 'dead');
@@ -197,6 +203,12 @@ export abstract class GoPeer {
     this.#enqueue(this.#packet(TYPE.metadata, this.#own(), this.table.maxTtl), false, [this.id]);
   }
 
+  /** Starts the library's leader election. */
+  elect(minClusterSize = 0): void {
+    const wallMs = () => this.epochMs + this.nowMs;
+    this.election = new GoLikeElection(this, this.#incarnation, minClusterSize, wallMs, this.after.bind(this));
+  }
+
   /** Sends the leave message. The process ends a tenth of a second later. */
   leave(): void {
     this.state = 'leaving';
@@ -237,7 +249,8 @@ export abstract class GoPeer {
     }
     this.#history.set(key, this.nowMs);
     if (known) known.heardMs = this.nowMs;
-    const isNewer = this.format.version === '0.31';
+    if (known?.state === 'dead' && answer && since('0.34', this.format)) this.#check('dead', (node) => node === known);
+    const isNewer = since('0.31', this.format);
     // Only newer versions forward a packet that came over a connection, and none forwards one that expects a response.
     if (!reliable || (isNewer && !answer)) this.#enqueue({ ...packet }, reliable, [this.id, packet.senderId]);
     if (
@@ -266,8 +279,9 @@ export abstract class GoPeer {
     if (packet.type === TYPE.join) return { reply: this.#onJoin(read(messages.join), known) };
     if (packet.type === TYPE.ping) {
       const { address } = read(messages.ping);
-      if (!known) this.#queueJoin(address);
-      const pong = { id: this.id, address: this.address, ...this.#self() };
+      if (known) this.#follow(known, address);
+      else this.#queueJoin(address);
+      const pong = { id: this.id, address: this.address, ...this.#self(), incarnation: this.#incarnation };
       return { reply: messages.pong.encode(pong, this.format.codec) };
     }
     if (!known) return {};
@@ -277,19 +291,21 @@ export abstract class GoPeer {
         return {};
       case TYPE.metadata: {
         const update = read(messages.metadataUpdate);
+        if (update.metadataTime >= known.metadataTime) this.#follow(known, update.address);
         this.table.updateMetadata(known, update);
         this.table.setState(known, update.state);
         return {};
       }
       case TYPE.pushPull: {
         this.#combine(read(messages.pushPull));
-        const self = { id: this.id, address: this.address, state: this.state, stateTime: this.#startTime };
+        const self = { id: this.id, address: this.address, stateTime: this.#startTime, ...this.#self() };
         return { reply: this.#entries([self], packet.senderId) };
       }
     }
     const { type, tag, targetId, replyExpected } = packet;
     const data = this.format.codec.decode(packet.payload);
-    const handled = this.deliver({ type, from: known, data, tag, direct: targetId !== undefined, replyExpected });
+    const message = { type, from: known, data, tag, direct: targetId !== undefined, replyExpected };
+    const handled = this.election?.receive(message) ?? this.deliver(message);
     return handled && (handled.reply === undefined ? {} : { reply: this.#encoded(handled.reply) });
   }
 
@@ -300,8 +316,10 @@ export abstract class GoPeer {
     else if (joiner.protocolVersion !== 1) reason = `incompatible protocol version: ${joiner.protocolVersion} != 1`;
     else if (this.options.versionCheck && !this.options.versionCheck(joiner.applicationVersion)) {
       reason = `incompatible application version: ${joiner.applicationVersion}`;
-    } else if (known) this.table.setState(known, joiner.state);
-    else node = this.table.add(joiner.id, joiner.address, joiner.tags, joiner.state);
+    } else if (known) {
+      this.#follow(known, joiner.address);
+      this.table.setState(known, joiner.state);
+    } else node = this.table.add(joiner.id, joiner.address, joiner.tags, joiner.state);
     if (node && reason === '') this.table.updateMetadata(node, joiner);
     const alive = this.table.in('alive').filter(({ id }) => id !== joiner.id);
     const nodes = reason === '' ? this.random.sample(alive, this.table.joinReplySize) : [];
@@ -310,10 +328,17 @@ export abstract class GoPeer {
     return messages.joinReply.encode(reply, this.format.codec);
   }
 
+  /** Since v0.31.1, a known node is followed to the address that it gives. Before, only a pong could change it. */
+  #follow(node: GoNode, address: string | undefined): void {
+    if (address && since('0.31', this.format)) node.address = address;
+  }
+
   #combine(entries: readonly messages.StateEntry[] | null): void {
     for (const entry of entries ?? []) {
       if (entry.id === this.id) continue;
       const node = this.table.get(entry.id);
+      const { metadata = {}, metadataTime = 0n } = entry;
+      if (node && since('0.34', this.format)) this.table.updateMetadata(node, { metadata, metadataTime });
       const thinksAlive = entry.state === 'alive' || entry.state === 'suspect';
       if (!node) {
         if (thinksAlive) this.#queueJoin(entry.address);
@@ -359,6 +384,8 @@ export abstract class GoPeer {
 
   #joined(reply: messages.JoinReply): void {
     const node = this.table.get(reply.id) ?? this.table.add(reply.id, reply.address, reply.tags, 'alive');
+    this.#follow(node, reply.address);
+    if (node.state === 'dead' && since('0.31', this.format)) this.table.setState(node, 'alive');
     this.table.updateMetadata(node, reply);
     for (const { id, address, tags } of reply.nodes ?? []) {
       const existing = this.table.get(id);
@@ -416,13 +443,18 @@ export abstract class GoPeer {
     return this.format.codec.encode(data);
   }
 
-  #self(): messages.MetadataUpdate {
+  #self(): messages.OwnState {
     const { metadata, state } = this;
     return { metadataTime: this.#metadataTime, metadata, state, ...this.#abilities };
   }
 
   get #abilities(): messages.Abilities {
-    return this.format.version === '0.31' ? ABILITIES : {};
+    return since('0.31', this.format) ? ABILITIES : {};
+  }
+
+  /** Like Go's, it is too large for a number. */
+  get #incarnation(): bigint | undefined {
+    return since('0.34', this.format) ? this.#startTime : undefined;
   }
 
   #note(senderId: MemberId, said: unknown): void {
@@ -431,11 +463,17 @@ export abstract class GoPeer {
   }
 
   #own(): Uint8Array {
-    return messages.metadataUpdate.encode(this.#self(), this.format.codec);
+    const address = since('0.31', this.format) ? this.address : undefined;
+    return messages.metadataUpdate.encode({ ...this.#self(), address }, this.format.codec);
   }
 
   #entries(self: readonly messages.StateEntry[], without: MemberId): Uint8Array {
-    const entries = this.table.entries(self, without);
+    const hasMetadata = since('0.34', this.format);
+    const entries = this.table
+      .entries(self, without)
+      .map(({ metadata, metadataTime, ...entry }) =>
+        hasMetadata && metadataTime ? { ...entry, metadata, metadataTime } : entry,
+      );
     return messages.pushPull.encode(entries.length > 0 ? entries : null, this.format.codec);
   }
 
@@ -462,7 +500,7 @@ export abstract class GoPeer {
         senderId = read.senderId;
         reply = expected.decode(read.payload, this.format.codec);
         this.#note(senderId, reply);
-        if (this.format.version === '0.31') checkReply(read, packet, reply);
+        if (since('0.31', this.format)) checkReply(read, packet, reply);
       } catch (error) {
         return done(error instanceof Error ? error : new Error(String(error)));
       }

@@ -1,4 +1,4 @@
-/** Snappy blocks as the Go library's compressor writes them. This does not use our own compressor, whose bugs would cancel out in a round trip. */
+/** Snappy and S2 blocks as the Go library's compressors write them. This does not use our own compressor, whose bugs would cancel out in a round trip. */
 
 /** A copy starts at four equal bytes. Source: the snappy format's own encoders. */
 const MATCH_MIN = 4;
@@ -7,9 +7,11 @@ const COPY_MAX = 60;
 const OFFSET_MAX = 0xffff;
 /** Bits of a slot in the table of places seen. Source: the snappy format's own encoders. */
 const TABLE_BITS = 14;
+/** The shortest S2 repeat whose length has 0, 1, 2 or 3 bytes of its own. Source: the S2 format. */
+const REPEAT_MIN = [4, 8, 260, 65_540];
 
-/** Compresses one block. */
-export function compress(bytes: Buffer): Buffer {
+/** Compresses one block. In S2, it must be smaller than 16 MiB. */
+export function compress(bytes: Buffer, s2 = false): Buffer {
   const out: Buffer[] = [Buffer.from(uvarint(bytes.length))];
   /** Where four bytes with this hash were last seen, plus one. */
   const seen = new Uint32Array(1 << TABLE_BITS);
@@ -29,7 +31,8 @@ export function compress(bytes: Buffer): Buffer {
     const offset = at - earlier;
     from = at;
     while (at < bytes.length && bytes[at] === bytes[at - offset]) at++;
-    for (let left = at - from; left > 0; left -= COPY_MAX) out.push(copy(offset, Math.min(left, COPY_MAX)));
+    if (s2 && at - from >= COPY_MAX + MATCH_MIN) out.push(copy(offset, COPY_MAX), repeat(at - from - COPY_MAX));
+    else for (let left = at - from; left > 0; left -= COPY_MAX) out.push(copy(offset, Math.min(left, COPY_MAX)));
     from = at;
   }
   out.push(literal(bytes.subarray(from)));
@@ -57,6 +60,16 @@ function copy(offset: number, length: number): Buffer {
   return Buffer.from([((length - 1) << 2) | 2, offset & 255, offset >> 8]);
 }
 
+/** An S2 copy with the offset of the one before it. */
+function repeat(length: number): Buffer {
+  const size = REPEAT_MIN.findLastIndex((least) => least <= length);
+  const rest = length - (REPEAT_MIN[size] as number);
+  const element = Buffer.alloc(2 + size);
+  element[0] = ((size === 0 ? rest : 4 + size) << 2) | 1;
+  if (size > 0) element.writeUIntLE(rest, 2, size);
+  return element;
+}
+
 /**
  * Decompresses one block.
  * @throws Error: it is not whole, or refers to what is not there.
@@ -71,6 +84,7 @@ export function decompress(bytes: Buffer): Buffer {
   }
   const out: Buffer = Buffer.alloc(length);
   let done = 0;
+  let offset = 0;
   while (at < bytes.length) {
     const tag = bytes.readUInt8(at++);
     if ((tag & 3) === 0) {
@@ -83,9 +97,15 @@ export function decompress(bytes: Buffer): Buffer {
       continue;
     }
     const size = [1, 2, 4][(tag & 3) - 1] as number;
-    const offset = bytes.readUIntLE(at, size) + (size === 1 ? (tag >> 5) << 8 : 0);
-    const count = size === 1 ? ((tag >> 2) & 7) + 4 : (tag >> 2) + 1;
+    const given = bytes.readUIntLE(at, size) + (size === 1 ? (tag >> 5) << 8 : 0);
+    let count = size === 1 ? ((tag >> 2) & 7) + 4 : (tag >> 2) + 1;
     at += size;
+    if (size > 1 || given > 0) offset = given;
+    else if (count > 8) {
+      const extra = count - 8;
+      count = (REPEAT_MIN[extra] as number) + bytes.readUIntLE(at, extra);
+      at += extra;
+    }
     if (offset === 0 || offset > done || done + count > length) throw new Error('snappy: a copy of what is not there');
     for (const end = done + count; done < end; done++) out[done] = out[done - offset] as number;
   }

@@ -111,7 +111,6 @@ export class GoTable {
   entries(self: readonly StateEntry[], without: MemberId): StateEntry[] {
     const all = [...self, ...this.in('alive', 'suspect', 'leaving', 'dead').filter(({ id }) => id !== without)];
     const size = Math.min(all.length, Math.max(3, Math.min(Math.ceil(Math.log2(all.length) * 0.8) + 2, 16)));
-    const some = this.random.sample(all, size);
-    return some.map(({ id, address, state, stateTime }) => ({ id, address, state, stateTime }));
+    return this.random.sample(all, size);
   }
 }

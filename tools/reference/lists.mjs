@@ -127,7 +127,8 @@ export function eventsPage({ checker, entries }) {
   const emitters = new Map();
   for (const { name, symbol } of entries.flatMap(({ exports }) => exports)) {
     const on = membersOf(checker, symbol).find((member) => member.name === 'on');
-    if (!on || on.declarations[0].parent.symbol !== symbol) continue;
+    // A room's gateway has the events of any other.
+    if (!on || on.declarations[0].parent.symbol !== symbol || name === 'RoomGateway') continue;
     const events = checker
       .getTypeOfSymbol(on)
       .getCallSignatures()

@@ -34,12 +34,17 @@ export default {
   excludePrivate: true,
   externalSymbolLinkMappings: {
     '@types/node': { 'EventEmitter.defaultMaxListeners': 'https://nodejs.org/api/events.html' },
+    isogossip: {
+      '"cloudflare:workers".DurableObject': 'https://developers.cloudflare.com/durable-objects/api/base/',
+      '"cloudflare:workers".env': 'https://developers.cloudflare.com/workers/runtime-apis/bindings/',
+    },
   },
   sort: ['source-order'],
   // Links to lines of a host would be broken in a copy without it.
   disableSources: true,
   // The two halves of the v1 plug-in are opaque to users; packets are described in docs/internals/protocol/packets.md.
   intentionallyNotExported: [
+    'ObjectState',
     'Lookup',
     'HttpResponse',
     'Additions',

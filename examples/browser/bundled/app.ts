@@ -22,7 +22,7 @@ function show() {
   document.querySelector('#state')?.replaceChildren(cluster.status === 'connected' ? 'connected' : 'not connected');
   const rows = cluster.members().map((member) => {
     const row = document.createElement('tr');
-    for (const text of [member.metadata.name, member.state, answers.get(member.id) ?? document.title]) {
+    for (const text of [member.user ?? member.metadata.name, member.state, answers.get(member.id) ?? document.title]) {
       row.insertCell().textContent = String(text);
     }
     return row;

@@ -11,7 +11,10 @@ const cluster = await createCluster({
   metadata: { name },
 });
 // Only `user` comes from the server. A tab can put any name in its metadata.
-const nameOf = ({ user, metadata }) => user ?? `guest ${metadata.name}`;
+function nameOf({ id, via, user, metadata }) {
+  const isTab = via || id === cluster.id;
+  return user ?? (isTab ? `guest ${metadata.name}` : metadata.name);
+}
 
 const chat = defineMessage('chat');
 function say(who, text) {
@@ -35,7 +38,7 @@ element('form').addEventListener('submit', (event) => {
   element('text').value = '';
 });
 
-// The gateway checks the ticket only when a tab connects. A leaf keeps its first user, so another one needs a new page.
+// The gateway gets the ticket only when a tab connects. A leaf keeps its first user, so another one needs a new page.
 element('ticket').addEventListener('change', () => {
   sessionStorage.setItem('ticket', element('ticket').value);
   if (cluster.self.user) location.reload();
@@ -43,10 +46,10 @@ element('ticket').addEventListener('change', () => {
 });
 
 const show = () => {
-  element('state').textContent = cluster.status === 'connected' ? `I am ${nameOf(cluster.self)}` : 'not connected';
-  element('members').replaceChildren(
-    ...cluster.members().map(({ metadata, state }) => item(`${metadata.name}: ${state}`)),
-  );
+  const { status, reasons } = cluster.health();
+  const state = status === 'connected' ? `I am ${nameOf(cluster.self)}` : `not connected: ${reasons[0]}`;
+  element('state').textContent = state;
+  element('members').replaceChildren(...cluster.members().map((member) => item(`${nameOf(member)}: ${member.state}`)));
 };
 cluster.on('change', show);
 show();

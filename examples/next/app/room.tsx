@@ -29,7 +29,7 @@ function Status(): ReactElement {
   return <p role="status">{receiving ? 'Connected' : 'Connecting…'}</p>;
 }
 
-/** The gateway reads the cookie only when a tab connects, so all tabs of this browser leave the page. */
+/** The gateway gets the cookie only when a tab connects, so all tabs of this browser leave the page. */
 function LogOut(): ReactElement {
   const [hasFailed, setFailed] = useState(false);
   useEffect(() => {

@@ -2,7 +2,7 @@ import { GossipError } from 'isogossip';
 import { find, handler } from './dom.ts';
 import { leaf } from './leaf.ts';
 
-/** The gateway reads cookies only when a tab connects. A logout reloads the page, so the next user inherits nothing. */
+/** The gateway gets cookies only when a tab connects. A logout reloads the page, so the next user inherits nothing. */
 export function showAccount(): () => void {
   const form = find('form', 'login');
   const tabs = new BroadcastChannel('login'); // the other tabs share the cookie

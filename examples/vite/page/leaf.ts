@@ -7,5 +7,5 @@ export const leaf = await createCluster({ transport: webSocketTransport({ gatewa
 if (import.meta.hot) {
   const previous: Cluster | undefined = import.meta.hot.data.leaf;
   import.meta.hot.data.leaf = leaf;
-  await previous?.leave();
+  await previous?.leave().catch(console.error); // it rejects if a store could not save
 }

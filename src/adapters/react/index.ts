@@ -42,6 +42,11 @@ export interface ConnectionState {
   readonly status: Exclude<ClientStatus, 'idle'> | ClusterStatus;
   /** Why a client is not connected, or why a leaf was refused. */
   readonly error: GossipError | undefined;
+  /**
+   * The scope that `authorize` returned at the last admission. It stays during a reconnect and a refusal.
+   * Use it as a channel's name: the hooks wait while it is `undefined`.
+   */
+  readonly scope: string | undefined;
 }
 
 /** The result of {@link useChannel}. Its functions stay the same until the channel or the client changes. */
@@ -194,7 +199,7 @@ function useShared<T>(
 }
 
 /**
- * Connects, and returns the status of the client or leaf. It is `connecting` during server rendering.
+ * Connects, and returns the status and scope of the client or leaf. It is `connecting` during server rendering.
  * @example
  * ```ts
  * import { useStatus } from 'isogossip/react';
@@ -221,7 +226,8 @@ export function useStatus(): ConnectionState {
   };
   const status = useSyncExternalStore(subscribe, readStatus, () => 'connecting' as const);
   const error = useSyncExternalStore(subscribe, () => client?.error ?? cluster?.refusal, nothing);
-  return useMemo(() => ({ status, error }), [status, error]);
+  const scope = useSyncExternalStore(subscribe, () => (client ?? cluster?.self)?.scope, nothing);
+  return useMemo(() => ({ status, error, scope }), [status, error, scope]);
 }
 
 /**

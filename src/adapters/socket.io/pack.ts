@@ -20,7 +20,7 @@ export function pack(value: unknown): Packed {
   return [json, ...parts];
 }
 
-/** Puts the rooms in front of a message, for {@link roomsOf}. Servers of 0.9.0 ignore them. */
+/** Puts the rooms in front of a message, for {@link roomsOf}. */
 export function forRooms<Message extends { type: number }>(rooms: readonly unknown[], message: Message): Message {
   const hasNames = rooms.length > 0 && rooms.every((room) => typeof room === 'string');
   return hasNames ? Object.assign({ onlyFor: rooms, type: message.type }, message) : message;

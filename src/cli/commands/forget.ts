@@ -1,4 +1,4 @@
-/** `isogossip forget ID...` removes dead members everywhere. It exits with 1 if any may still be counted. */
+/** `isogossip forget ID...` removes dead members everywhere. It exits with 1 if any may still be listed. */
 import type { GossipError } from '../../base/errors.js';
 import { forgetMember } from '../../modules/admin/repairs.js';
 import { plural, unansweredSection } from '../columns.js';
@@ -8,12 +8,12 @@ import type { Command } from '../command.js';
 const REFUSALS = ['ERR_REFUSED', 'ERR_UNKNOWN_MEMBER'];
 
 export const forget: Command = {
-  summary: 'remove dead members everywhere, also from store majorities',
+  summary: 'remove dead members everywhere',
   argument: 'ID',
   isRepeatable: true,
   async run({ connect, args, show, note }) {
     const { session } = await connect();
-    let [removed, status] = [0, 0];
+    let status = 0;
     for (const id of new Set(args.map((one) => one.trim().toLowerCase()))) {
       const result = await forgetMember(session, id).catch((error: GossipError) => {
         if (!REFUSALS.includes(error.code)) throw error;
@@ -21,21 +21,14 @@ export const forget: Command = {
       });
       if (!result || result.unanswered.length > 0) status = 1;
       if (!result) continue;
-      removed++;
       const { forgottenBy, unanswered } = result;
       show(result, () => [
         `Removed ${id} at ${plural(forgottenBy.length, 'member')}.`,
         ...unansweredSection(unanswered),
       ]);
       if (unanswered.length > 0) {
-        note(`${plural(unanswered.length, 'member')} may still count it; run the command again when they respond.`);
+        note(`${plural(unanswered.length, 'member')} may still list it; run the command again when they respond.`);
       }
-    }
-    if (removed > 0) {
-      note(
-        'Make sure that each removed process is really stopped. If one still runs behind a partition,',
-        'both sides can reach a majority and accept conflicting writes.',
-      );
     }
     return status;
   },

@@ -69,8 +69,8 @@ function tables({ members, unanswered, quorums, stores, gateways }: ClusterRepor
       held && heldCount > LOCKS_MAX ? `and ${heldCount - LOCKS_MAX} more of "${of}"; --json lists ${held.length}` : [],
     ),
     ...section(
-      ['STORE', 'ENTRIES', 'BYTES', 'REPLICAS', 'MISSING REPLICAS'],
-      stores.map((one) => [one.name, one.entries, one.bytes, one.replicas, one.missing.join(', ')]),
+      ['STORE', 'ENTRIES', 'BYTES', 'REPLICAS'],
+      stores.map((one) => [one.name, one.entries, one.bytes, one.replicas]),
     ),
     ...section(
       ['GATEWAY', 'CONNECTIONS', 'LEAVES', 'CLIENTS', 'EXPOSE'],

@@ -5,6 +5,7 @@
 
 import { type GossipError, toGossipError } from '../../base/errors.js';
 import { NOBODY } from '../../base/member-id.js';
+import { APPLICATION_TYPE_MIN } from '../../messages/message-types.js';
 import type { Effect } from '../../protocol/effect.js';
 import type { Packet, PacketSource } from '../../protocol/input.js';
 import type { FrameSource } from '../../transport/transport.js';
@@ -44,7 +45,10 @@ export class GoExchanges implements Exchanges {
       const plain = carriage === 'v1-plain';
       const frame = await wire.encode(packet, plain);
       response = await transport.request(part, frame, { timeoutMs });
-      return await this.framer.decode(response, plain, packet.dialect === 'v1' ? packet.type : undefined);
+      if (packet.dialect !== 'v1') return await this.framer.decode(response, plain, undefined);
+      // A module that sends one of the protocol's types as data also reads the response itself.
+      const replyTo = packet.message.kind === 'data' ? APPLICATION_TYPE_MIN : packet.type;
+      return await this.framer.decode(response, plain, replyTo);
     } catch (error) {
       if (response) this.framer.dropFrame(error, to);
       throw toGossipError(error, 'ERR_UNREACHABLE');

@@ -1,4 +1,4 @@
-/** Warns before a key has encrypted more packets than its cipher allows. */
+/** Warns before a key has encrypted more packets or blocks than its cipher allows. */
 import { errorMessage } from '../../base/errors.js';
 import type { Cluster } from '../cluster.js';
 
@@ -8,8 +8,8 @@ import type { Cluster } from '../cluster.js';
  */
 export function watchKey(cluster: Cluster): void {
   /**
-   * Source: guess. A member that sends 100,000 packets a second uses 3 % of AES-GCM's limit in this time, if it is
-   * alone.
+   * Source: guess. A member that sends 100,000 packets a second uses 3 % of AES-GCM's lowest limit in this time, if it
+   * is alone.
    */
   const LOOK_MS = 600_000;
   const { core, options } = cluster.shell;
@@ -20,16 +20,21 @@ export function watchKey(cluster: Cluster): void {
   let cancel = () => {};
   const check = () => {
     // Leaves do not encrypt; their gateways do.
-    const sealers = [...core.members.all()].filter(({ state, via }) => state === 'alive' && !via).length;
-    const sealed = (cipher.keyring.sealed ?? 0) * sealers;
-    const halves = Math.min(2, Math.floor((2 * sealed) / sealsMax));
+    const sealers = [...core.members.all()].filter(({ state, via }) => state === 'alive' && !via);
+    const packetsMax = (sealers.some(({ dialect }) => dialect === 'v1') && cipher.randomSealsMax) || sealsMax;
+    const { blocksMax = Number.POSITIVE_INFINITY } = cipher;
+    const { sealed = 0, blocks = 0 } = cipher.keyring;
+    const [own, max, unit] =
+      blocks / blocksMax > sealed / packetsMax ? [blocks, blocksMax, 'blocks'] : [sealed, packetsMax, 'packets'];
+    const used = own * sealers.length;
+    const halves = Math.min(2, Math.floor((2 * used) / max));
     if (halves > halvesReported) {
       cluster.logger.warn(
-        `rotate the cluster's key: it has encrypted about ${sealed} packets, and ${cipher.name} is safe for ${sealsMax}`,
+        `rotate the cluster's key: it has encrypted about ${used} ${unit}, and ${cipher.name} is safe for ${max}`,
       );
     }
     // A new key starts at 0. The estimate also changes when members come and go, which must not repeat a warning.
-    halvesReported = sealed < sealsMax / 4 ? 0 : Math.max(halves, halvesReported);
+    halvesReported = used < max / 4 ? 0 : Math.max(halves, halvesReported);
   };
   const look = () => {
     try {

@@ -19,7 +19,8 @@ export function nameCall(error: unknown, request: RequestName, to?: Callee, targ
   const name = request.name === undefined ? request.type : quote(request.name);
   const places = [target && describeTarget(target), to && describeMember(to)].filter(Boolean).join(', ');
   const options = { ...('cause' in error && { cause: error.cause }), temporary: error.temporary };
-  return new GossipError(error.code, `request ${name}${places && ` to ${places}`}: ${error.message}`, options);
+  const call = `${request.kind ?? 'request'} ${name}${places && ` to ${places}`}`;
+  return new GossipError(error.code, `${call}: ${error.message}`, options);
 }
 
 function describeTarget({ kind, tag }: CallTarget): string {

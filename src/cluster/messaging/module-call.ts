@@ -4,23 +4,27 @@ import type { RequestType } from '../../messages/message.js';
 import type { Cluster, TakenData } from '../cluster.js';
 import type { Member } from '../events.js';
 import { nameCall } from './call-errors.js';
-import type { CallTarget } from './call-stats.js';
+import type { CallTarget, RequestName } from './call-stats.js';
 
 export class ModuleCall<A> implements TakenData {
   readonly payload: Uint8Array;
   readonly context: string;
 
-  /** @throws GossipError `ERR_OPTION`, `ERR_CODEC`, `ERR_TOO_LARGE`. The error is named and counted. */
+  /**
+   * @param subject - what errors and counters call it, if a module's request carries it.
+   * @throws GossipError `ERR_OPTION`, `ERR_INVALID_DATA`, `ERR_CODEC`, `ERR_TOO_LARGE`. The error is named and counted.
+   */
   constructor(
-    private readonly cluster: Cluster,
+    protected readonly cluster: Cluster,
     readonly request: RequestType<unknown, A>,
     data: unknown,
     private readonly target: CallTarget,
+    readonly subject: RequestName = request,
   ) {
     const { shell } = cluster;
     try {
       shell.responder.definitions.use(request, 1);
-      this.payload = shell.encode(data, request.name);
+      this.payload = shell.encode(shell.outgoing.data(request, data), request.name);
     } catch (error) {
       this.failed(error);
       throw this.named(error);
@@ -34,12 +38,12 @@ export class ModuleCall<A> implements TakenData {
   }
 
   succeeded(): void {
-    this.cluster.shell.calls?.counter.succeeded(this.request, this.target);
+    this.cluster.shell.calls?.counter.succeeded(this.subject, this.target);
   }
 
   /** @param reason - the failure that the call was waiting out when `error` ended it. */
   failed(error: unknown, reason?: unknown): void {
-    this.cluster.shell.calls?.counter.failed(this.request, error, this.target, reason);
+    this.cluster.shell.calls?.counter.failed(this.subject, error, this.target, reason);
   }
 
   /** The error for the application: it names the request, the role or ring, and the member that caused it. */
@@ -47,6 +51,6 @@ export class ModuleCall<A> implements TakenData {
     const { shell } = this.cluster;
     const to = typeof member === 'string' ? (shell.member(member) ?? { id: member }) : member;
     // A leaf's errors do not name servers.
-    return nameCall(error, this.request, shell.calls && to, this.target);
+    return nameCall(error, this.subject, shell.calls && to, this.target);
   }
 }

@@ -4,15 +4,31 @@
  */
 
 import type { CounterName } from '../../base/core-metrics.js';
+import { sleep } from '../../base/deadline.js';
 import { errorMessage, GossipError, memberClosed } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
-import { andThen } from '../../base/now-or-later.js';
+import { andThen, isThenable } from '../../base/now-or-later.js';
 import { checkKind } from '../../base/read-options.js';
 import type { RunningHandlers } from '../../base/running-handlers.js';
 import type { Contexts } from '../../base/tracing.js';
 import { checkType, type RequestType, type Schema, validate } from '../../messages/message.js';
-import { isModuleType, isNativeOnly, keyOf, readNamed, type TypeKey } from '../../messages/message-types.js';
-import { encodeCodecFailure, encodeFailure, RequestError } from '../../messages/request-error.js';
+import {
+  isInternalType,
+  isModuleType,
+  isNativeOnly,
+  keyOf,
+  readNamed,
+  type TypeKey,
+} from '../../messages/message-types.js';
+import type { Pruned } from '../../messages/outgoing/prune.js';
+import {
+  encodeCodecFailure,
+  encodeFailure,
+  encodeReason,
+  isSchemaIssue,
+  isTemporaryFailure,
+  RequestError,
+} from '../../messages/request-error.js';
 import type { Effect } from '../../protocol/effect.js';
 import type { Input } from '../../protocol/input.js';
 import { MAY_HAVE_RUN } from '../../protocol/requests/unreachable.js';
@@ -22,7 +38,8 @@ import type { Member } from '../events.js';
 import type { ResolvedClusterOptions } from '../options.js';
 import type { Cancellations } from './cancellations.js';
 import { Definitions } from './definitions.js';
-import { Deadline, type IncomingRequest, LazyRequest } from './incoming-request.js';
+import { Deadline, type IncomingRequest, isAbortError, LazyRequest } from './incoming-request.js';
+import type { Outgoing } from './outgoing.js';
 
 /**
  * Handles one request and returns the response. `signal` aborts when the response would be too late:
@@ -39,6 +56,7 @@ interface ResponderOwner {
   readonly logger: Logger;
   readonly handlers: RunningHandlers;
   readonly self: Member;
+  readonly outgoing: Outgoing;
   /** Absent at a leaf. */
   readonly calls: { readonly cancellations: Cancellations } | undefined;
   input(input: Input): void;
@@ -50,6 +68,7 @@ interface ResponderOwner {
 
 interface Entry {
   readonly schema: Schema | undefined;
+  readonly answerSchema: Schema | undefined;
   readonly cancellable: boolean | undefined;
   readonly handler: (request: IncomingRequest) => unknown;
   /** The deadline of a request, in place of `requestTimeoutMs`. */
@@ -98,19 +117,24 @@ export class Responder {
     handler: RequestHandler<never, unknown>,
     timeoutMs?: Entry['timeoutMs'],
   ): () => void {
-    const { schema, cancellable } = request;
+    const { schema, answerSchema, cancellable } = request;
     const type = keyOf(request);
     checkType(request.type, 0);
     checkKind('handler', handler, 'function');
     if (this.#handlers.has(type)) {
       throw new GossipError('ERR_OPTION', `request type ${type} already has a handler`);
     }
-    const entry: Entry = { schema, cancellable, handler: handler as Entry['handler'], timeoutMs };
+    const entry: Entry = { schema, answerSchema, cancellable, handler: handler as Entry['handler'], timeoutMs };
     this.#handlers.set(type, entry);
     this.definitions.use(request, 0);
     return () => {
       if (this.#handlers.get(type) === entry) this.#handlers.delete(type);
     };
+  }
+
+  /** Whether a request handler of the application runs. */
+  get isHandling(): boolean {
+    return this.#applicationRequests > 0;
   }
 
   /**
@@ -121,7 +145,7 @@ export class Responder {
     const idle = new Promise<void>((resolve) => {
       this.#onIdle = resolve;
     });
-    return this.#applicationRequests > 0 ? idle : undefined;
+    return this.isHandling ? idle : undefined;
   }
 
   /** Aborts the application's running handlers. @returns resolves when their callers have been notified. */
@@ -173,7 +197,7 @@ export class Responder {
     // Their handlers may send requests to this member.
     const isForClient = exchange < 0 || (this.#callers.size > 0 && effect.from === this.owner.self.id);
     const isDrained = this.#onIdle && (!isForClient || this.#closed);
-    if (isDrained && !isModuleType(messageType)) this.#reply(exchange, 'unreachable');
+    if (isDrained && !isInternalType(messageType)) this.#reply(exchange, 'unreachable');
     // Go peers use the numbers of our modules for requests of their own.
     else if (from?.protocol === 'v1' && isNativeOnly(messageType)) this.#reply(exchange, 'no-handler');
     else if (intercept && from) intercept(effect, from);
@@ -208,6 +232,8 @@ export class Responder {
     let payload: Uint8Array | undefined;
     /** The counter of a failure before the handler is called. */
     let refused: CounterName | '' = 'requestsInvalid';
+    /** Whether the handler has returned, and the schema has its response. */
+    let isValidating = false;
     // Most handlers respond at once, and need no timer.
     const inTime = (work: unknown) => {
       const timeoutMs = entry.timeoutMs?.(value) ?? options.requestTimeoutMs;
@@ -224,7 +250,12 @@ export class Responder {
       const start = () => entry.handler(new LazyRequest(data, from, deadline));
       const handle = (entry.cancellable && owner.calls?.cancellations.wrap(exchange, deadline, start)) || start;
       const check = (result: unknown) => {
-        if (!deadline.reason) owner.encode(result);
+        try {
+          if (!deadline.reason) owner.encode(result);
+        } catch (error) {
+          // The schema may remove what the codec refuses.
+          if (!entry.answerSchema) throw error;
+        }
         return result;
       };
       // `tracing.around` must see a response that cannot be encoded, and may still remove fields from one that can.
@@ -236,20 +267,33 @@ export class Responder {
       }
       // The handler may have closed this member, or given up because its caller has gone.
       if (deadline.reason) throw deadline.reason;
+      if (entry.answerSchema) {
+        isValidating = true;
+        const pruned = owner.outgoing.response(type, entry.answerSchema, response);
+        response = (isThenable(pruned) ? ((await inTime(pruned)) as Pruned) : pruned).data;
+      }
       payload = owner.encode(response);
     } catch (error) {
       if (this.#closed && error === this.#closed) return;
       status = refused === 'requestsWithoutHandler' ? 'no-handler' : 'failed';
       // `leave()` gives an aborted handler time to save.
-      if (pending && ofApplication && this.#onIdle && deadline.isSignaled) owner.handlers.add(pending);
+      if (pending && ofApplication && this.#onIdle && deadline.isSignaled) owner.handlers.early.add(pending);
       // This member closes, or the caller has gone.
       if (deadline.reason && error === deadline.reason && deadline.reason.code !== 'ERR_TIMEOUT')
         [status, payload] = ['unreachable', markOf(deadline)];
       else if (refused) owner.invalid(refused, type, error, `type ${type} from ${from.id}`);
       else if (error instanceof RequestError) payload = encodeFailure(error, options);
       else {
+        const isInvalid = isValidating && (error as GossipError).code === 'ERR_INVALID_DATA';
         owner.failed(error, type);
-        payload = encodeCodecFailure(error, options);
+        // A handler that is late may still succeed, or wait for a write that is applied. Only its own error tells.
+        const isLate = error === deadline.reason;
+        const isTemporary = isLate
+          ? pending && deadline.isSignaled && (await this.#givesUp(pending))
+          : isTemporaryFailure(error);
+        if (isInvalid) payload = encodeReason('response', options);
+        else if (isTemporary && ofApplication) payload = encodeReason('temporary', options);
+        else payload = encodeCodecFailure(error, options);
       }
       // An exception of the schema (`cause`) stays private.
       if (refused === 'requestsInvalid' && isSchemaIssue(error)) payload = encodeFailure(error, options);
@@ -263,13 +307,18 @@ export class Responder {
     if (this.#working.size === 0) this.#working = new Map();
     if (this.#applicationRequests === 0) this.#onIdle?.();
   }
+
+  /** Whether a handler whose signal has just aborted fails at once because of that, as one that waits for a lock does. */
+  #givesUp(handler: Promise<unknown>): Promise<boolean | undefined> {
+    const work = handler.then(
+      () => false,
+      (error) => isAbortError(error) || isTemporaryFailure(error),
+    );
+    return sleep(this.options.clock, 0, { work });
+  }
 }
 
 /** The payload of the response to a request that was aborted. */
 function markOf({ hasStarted }: Deadline): Uint8Array {
   return hasStarted ? Uint8Array.of(MAY_HAVE_RUN) : EMPTY;
-}
-
-function isSchemaIssue(error: unknown): error is GossipError {
-  return error instanceof GossipError && error.code === 'ERR_INVALID_DATA' && error.cause === undefined;
 }

@@ -18,9 +18,9 @@ export function showTotals(overview: Overview, findings: number | undefined): vo
     );
   const ifUsed = (...args: Parameters<typeof total>) => (args[1] === undefined ? [] : [total(...args)]);
   fill(at('totals'), [
-    total('Alive', alive, 'alive'),
-    total('Suspect', suspect, 'suspect'),
-    total('Dead', dead, 'dead'),
+    total('Alive servers', alive, 'alive'),
+    total('Suspect servers', suspect, 'suspect'),
+    total('Dead servers', dead, 'dead'),
     total('Findings', findings, 'suspect'),
     ...ifUsed('Failing requests', overview.calls?.total ? overview.calls.failing : undefined, 'dead'),
     total('Locks held', locks?.total),

@@ -130,6 +130,7 @@ export function createPicture(svg: SVGSVGElement) {
   const links = forceLink<Node, Edge>().distance(LEAF_DISTANCE).strength(0.5);
   const pull = (node: Node) => (isServer(node) ? 0.5 : 0.25);
   const simulation = forceSimulation<Node>()
+    .force('inside', keepInside)
     .force('links', links)
     .force(
       'apart',
@@ -144,13 +145,18 @@ export function createPicture(svg: SVGSVGElement) {
     .on('tick', draw)
     .stop();
 
-  function draw() {
+  /** This is also a force, so that the neighbours of a node at the edge give way in a layout that is not animated. */
+  function keepInside() {
     for (const node of nodes.values()) {
       node.x = Math.min(size.width - ROOM.x, Math.max(ROOM.x, node.x));
       node.y = Math.min(size.height - ROOM.bottom, Math.max(ROOM.top, node.y));
-      node.group.setAttribute('transform', `translate(${node.x.toFixed(1)} ${node.y.toFixed(1)})`);
     }
+  }
+
+  function draw() {
+    keepInside();
     for (const node of nodes.values()) {
+      node.group.setAttribute('transform', `translate(${node.x.toFixed(1)} ${node.y.toFixed(1)})`);
       const { name, mine } = node.person;
       fitName(node, mine ? `${name} (you)` : name, nodes.values(), size.width);
     }

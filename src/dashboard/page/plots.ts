@@ -6,7 +6,8 @@ import { element, make, write } from './dom.js';
 import { compact, duration } from './format.js';
 
 const PLOTS: Record<keyof Rates, { title: string; series: readonly string[] }> = {
-  messages: { title: 'Messages/s', series: ['direct', 'broadcast'] },
+  messages: { title: 'Messages/s', series: ['direct and internal'] },
+  broadcasts: { title: 'Broadcasts/s', series: ['sent', 'received'] },
   requests: { title: 'Requests/s', series: ['sent', 'received'] },
   frames: { title: 'Frames/s', series: ['sent', 'received'] },
 };
@@ -28,7 +29,7 @@ export function createPlots(parent: HTMLElement): (sample: Sample, intervalMs: n
   let samples: Sample[] = [];
   const plots = (Object.keys(PLOTS) as (keyof Rates)[]).map((key) => {
     const { title, series } = PLOTS[key];
-    const labels = SERIES.map((name) => element('span', name));
+    const labels = SERIES.slice(0, series.length).map((name) => element('span', name));
     const svg = make('svg', { role: 'img' });
     const caption = element('figcaption', '', element('strong', '', title), ...labels);
     parent.append(element('figure', '', caption, svg));
@@ -75,7 +76,7 @@ function drawPlot(svg: SVGElement, key: keyof Rates, samples: readonly Sample[])
     label(duration(spanMs / 2), x(endMs - spanMs / 2), height - 4, 'middle'),
     label('latest', x(endMs), height - 4, 'end'),
   );
-  const curves = SERIES.flatMap((name, i) => {
+  const curves = SERIES.slice(0, PLOTS[key].series.length).flatMap((name, i) => {
     const left = ({ atMs }: Sample) => x(atMs);
     const top = ({ rates }: Sample) => y(rates?.[key][i] ?? 0);
     const defined = ({ rates }: Sample) => rates !== undefined;

@@ -39,9 +39,13 @@ export class CallQueue {
 
   constructor(
     private readonly owner: QueueOwner,
-    private readonly allowance: Allowance,
+    readonly allowance: Allowance,
   ) {
     this.#intake = new Intake(owner.account);
+  }
+
+  get isEmpty(): boolean {
+    return this.#open === 0;
   }
 
   get #nowMs(): number {

@@ -91,7 +91,10 @@ export class ChannelChecks {
 
   #failure(error: unknown): GossipError {
     this.clients.shell.failed(error, 'authorizeChannel', 0, 'authorizeFailed');
-    return new GossipError('ERR_REFUSED', 'authorizeChannel failed; see the log of the gateway', { temporary: true });
+    return new GossipError('ERR_REFUSED', 'authorizeChannel failed; see the log of the gateway', {
+      temporary: true,
+      cause: error,
+    });
   }
 
   #end(channel: string, check: Check, outcome?: ChannelAccess | GossipError): void {

@@ -1,5 +1,5 @@
 /**
- * Keeps the readers of streamed responses at a gateway whose member shuts down. A browser that was asked to move sends
+ * Keeps the readers of streamed responses at a gateway whose member or HTTP server shuts down. A browser that was asked to move sends
  * no more reads, and if all replicas stop together, no other gateway admits it.
  *
  * A connection is released when its streams have ended, when their producers are known to stay, or at the deadline.
@@ -60,6 +60,12 @@ export class HeldReaders {
     void this.#watchServers();
   }
 
+  /** Forgets the readers without moving them, because a later handover holds them again. */
+  cancel(): void {
+    for (const streams of this.#held.values()) streams.staysFor = undefined;
+    this.#held.clear();
+  }
+
   async #watchReaders(untilMs: number): Promise<void> {
     const { clock } = this.clients;
     while (await this.#pause(Math.min(CHECK_MS, untilMs - clock.now()))) {
@@ -73,7 +79,7 @@ export class HeldReaders {
   async #watchServers(): Promise<void> {
     const port = streamPortOf(this.clients);
     if (!port || !(await this.#pause(TOGETHER_MS))) return;
-    this.clients.shell.handOver();
+    if (this.clients.shell.isLeaveCalled) this.clients.shell.handOver();
     do this.#others = await port.otherServers();
     while (await this.#pause(CHECK_MS));
   }

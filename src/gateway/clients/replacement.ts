@@ -6,8 +6,8 @@ import { type ConnectionLimits, tooLarge } from '../admission.js';
 
 interface Rules {
   readonly limits: ConnectionLimits;
-  /** Applies the schema. @throws GossipError */
-  validate(payload: Uint8Array): unknown;
+  /** Applies the schema. @returns the payload without the fields that it does not use. @throws GossipError */
+  validate(payload: Uint8Array): MaybePromise<{ readonly payload: Uint8Array }>;
   /** Counts it against the sender's account. */
   charge(payload: Uint8Array): void;
 }
@@ -21,6 +21,8 @@ export class Replacement {
   /** The first failure, as the sender may see it. No later call repairs it. */
   failure: GossipError | undefined;
   #payload: Uint8Array | undefined;
+  /** An asynchronous schema may finish an earlier call last. */
+  #calls = 0;
   /** A promise while an asynchronous schema runs. It never rejects. */
   #checked: unknown;
 
@@ -54,8 +56,10 @@ export class Replacement {
     if (payload.length > limits.payloadBytesMax)
       throw new GossipError('ERR_TOO_LARGE', tooLarge('data', payload.length, limits));
     charge(payload);
-    this.#payload = payload;
-    return validate(payload);
+    const call = ++this.#calls;
+    return andThen(validate(payload), (valid) => {
+      if (call === this.#calls) this.#payload = valid.payload;
+    });
   }
 
   /** Only the log gets the reason, which may quote the server's data. */

@@ -1,29 +1,35 @@
 /**
  * Sends the option `sharedState` to one subscription, in rounds. The first has all entries, and each later one the
  * latest values of the keys that changed during the round before. The browser shows a round when it is complete.
- * It holds a response until the round that has its handler's writes.
+ * After a resume, the first round omits what the browser's digest shows that it has.
  */
 
 import { isolate } from '../../base/async-context.js';
 import { sleep } from '../../base/deadline.js';
-import { errorMessage, GossipError } from '../../base/errors.js';
-import { isLoadingStores } from '../../cluster/starting.js';
+import { GossipError } from '../../base/errors.js';
 import { RequestError } from '../../messages/request-error.js';
-import { STATE_WAIT_MS } from '../../subscriptions/shared-state.js';
+import {
+  addToDigest,
+  DIGEST_WORDS,
+  delaysRounds,
+  PARTS,
+  partBit,
+  STATE_WAIT_MS,
+} from '../../subscriptions/shared-state.js';
 import type { WebSocketConnection } from '../../transport/websocket/connection.js';
 import type { StateEntry } from '../../wire/client-packets.js';
+import { STATE_STALE } from '../../wire/envelope.js';
 import { Intake } from '../limits/accounts.js';
 import { isAbort } from '../limits/callback-queue.js';
-import type { LoadSharedState, SharedStateSource } from './options.js';
+import { LoadedView } from './loaded-view.js';
+import type { LoadSharedState } from './options.js';
+import { SourceView } from './source-view.js';
 import type { Piece, Round } from './state-pieces.js';
+import { Encoded, encodeEntry, type StateReader, type StateView, Unsendable } from './state-view.js';
 import type { ClientSubscriber, SubscriberSession } from './subscriber.js';
 
-/** The keys of one state. Source: listing this many of a store blocks the event loop for about 50 ms. */
-const KEYS_MAX = 50_000;
 /** A packet ends with the entry that reaches this size. A larger entry has a packet of its own. */
 const PIECE_BYTES = 32 * 1024;
-/** A key up to this length fits into a frame beside the largest value. */
-const SHORT_KEY_LENGTH = 256;
 /**
  * Changes collect between two rounds, for 20 ms or more. The browser copies its map for each, so a large one waits
  * longer.
@@ -39,18 +45,25 @@ const COUNTED_KEYS = 64;
 const ENTRY_BYTES = 100;
 /** Encoding this many bytes takes about as long as one delivery, and so does a quarter of an entry. */
 const ENCODE_BYTES = 256;
-/** Listing or sorting an entry of a store takes as long as this many deliveries. Source: as for `KEYS_MAX`. */
-const LIST_DELIVERIES = 0.4;
-const STARTING_CHECK_MS = 100;
+const ALL_PARTS = 2 ** PARTS - 1;
 /** How often a response checks whether a round still waits for a slow link. */
 const LINK_CHECK_MS = 10;
 
-export class StateFeed {
+export class StateFeed implements StateReader {
+  readonly view: StateView;
   readonly #intake: Intake;
   readonly #stop = new AbortController();
+  /** Of the entries that the browser has. The first round uses it up. */
+  #digest: Int32Array | undefined;
   /** Absent if the next round has all entries. */
   #changes: Map<string, unknown> | undefined;
+  /** The keys among the changes that the browser was never sent. It must not hear of their deletion. */
+  #unsent: Set<string> | undefined;
   #changesMax = CHANGES_MIN;
+  /** The problem that the browser knows of. */
+  #reported: GossipError | undefined;
+  /** The first report is always sent, because the browser may still have one from an earlier feed. */
+  #hasReported = false;
   /** These release the memory of the changes, and of the round that is being sent. */
   #heldChanges: (() => void)[] = [];
   #heldRound: (() => void)[] = [];
@@ -69,24 +82,45 @@ export class StateFeed {
     private readonly subscriber: ClientSubscriber,
     private readonly subscription: number,
     private readonly socket: Pick<WebSocketConnection, 'trackQueued'>,
-    load: LoadSharedState,
+    digest: Uint8Array | undefined,
   ) {
-    const { clients, account, from } = session;
-    const { signal } = this.#stop;
-    const call = clients.stateQueue.add(account, () => load(from, subscriber.channel));
-    this.#intake = new Intake(account);
-    signal.addEventListener('abort', call.abort);
-    clients.followers.add(this);
-    isolate(() => call.result.then((source) => this.#follow(source))).catch((error) => {
-      const isLogged = !(error instanceof RequestError || (signal.aborted && isAbort(error)));
-      if (isLogged) clients.shell.failed(error instanceof Unsendable ? error.cause : error, 'sharedState');
-      if (!signal.aborted) subscriber.interrupt(failureOf(error));
-    });
+    const { followers, loadedStates, options } = session.clients;
+    this.#intake = new Intake(session.account);
+    if (digest?.length === DIGEST_WORDS * 4) this.#digest = new Int32Array(new Uint8Array(digest).buffer);
+    followers.add(this);
+    this.view = loadedStates
+      ? new LoadedView(session, subscriber, this, loadedStates)
+      : new SourceView(session, subscriber, this, options.sharedState as LoadSharedState);
+    // Later, because it may end the subscription, which does not know its feed yet.
+    isolate(() => Promise.resolve().then(() => this.#follow())).catch((error) => this.fail(error));
+  }
+
+  get signal(): AbortSignal {
+    return this.#stop.signal;
+  }
+
+  log(error: unknown): void {
+    if (error instanceof RequestError || (this.signal.aborted && isAbort(error))) return;
+    this.session.clients.shell.failed(error instanceof Unsendable ? error.cause : error, 'sharedState');
+  }
+
+  fail(error: unknown): void {
+    this.log(error);
+    if (!this.signal.aborted) this.subscriber.interrupt(failureOf(error));
+  }
+
+  report(problem: GossipError | undefined): void {
+    if ((this.#hasReported && problem?.message === this.#reported?.message) || this.signal.aborted) return;
+    const { clients } = this.session;
+    this.#reported = problem;
+    this.#hasReported = true;
+    const body = new TextEncoder().encode(problem ? `${problem.code}\n${problem.message}` : '');
+    this.session.send(this.subscription, clients.encode({ kind: 'envelope', subtype: STATE_STALE, body }));
   }
 
   /** Makes the next round one with all entries. */
   restart(): void {
-    this.#changes = undefined;
+    this.#changes = this.#unsent = undefined;
     for (const release of this.#heldChanges.splice(0)) release();
     this.#wake?.();
   }
@@ -102,6 +136,8 @@ export class StateFeed {
 
   /** Whether a response that is sent now would overtake changes. */
   get isBehind(): boolean {
+    // The browser knows that its first round may not come soon.
+    if (this.#queued === 0 && delaysRounds(this.#reported)) return false;
     return this.#changes?.size !== 0 || this.#queued < this.#begun || this.#isWaitingForLink?.() === true;
   }
 
@@ -118,61 +154,47 @@ export class StateFeed {
     while (isWaiting?.() && mayWait()) await sleep(clock, LINK_CHECK_MS, {});
   }
 
-  async #follow(source: SharedStateSource | undefined): Promise<void> {
-    const { shell, clock } = this.session.clients;
-    const { signal } = this.#stop;
-    if (typeof source?.entries !== 'function' || typeof source.watch !== 'function')
-      throw new Unsendable(
-        'ERR_NO_HANDLER',
-        'sharedState returned no object with entries() and watch() for the channel',
-      );
-    // A browser that has moved here would see the state go back to an empty one.
-    while (isLoadingStores(shell) && !signal.aborted) await sleep(clock, STARTING_CHECK_MS, { signals: [signal] });
-    if (signal.aborted) return;
-    const unwatch = source.watch((key, value) => this.#changed(key, value));
-    signal.addEventListener('abort', () => {
-      (async () => typeof unwatch === 'function' && unwatch())().catch((error) => shell.failed(error, 'sharedState'));
-    });
-    (unwatch as { onStoreClosed?(listener: () => void): void } | undefined)?.onStoreClosed?.(() => {
-      // The application may open it again. A member that leaves moves its browsers anyway.
-      const error = new GossipError('ERR_REFUSED', 'the store of the shared state has closed', { temporary: true });
-      if (shell.status.now !== 'leaving') this.subscriber.interrupt(error);
-    });
-    while (!signal.aborted) {
-      if (this.#changes?.size === 0) await new Promise<void>((resolve) => (this.#wake = resolve));
-      if (!signal.aborted) await this.#sendRound(source);
-      if (this.#needed > this.#begun) continue;
-      await sleep(clock, Math.floor(this.#changesMax / KEYS_PER_MS), { signals: [signal], sleepers: this.#pause });
-    }
-  }
-
-  #changed(key: string, value: unknown): void {
+  changed(key: string, value: unknown, isNew: boolean): void {
     const { account } = this.session;
-    const changes = this.#changes?.set(key, value);
+    const changes = this.#changes;
+    if (!changes) return;
+    if (isNew && !changes.has(key)) this.#unsent = (this.#unsent ?? new Set<string>()).add(key);
+    if (value === undefined && this.#unsent?.delete(key)) changes.delete(key);
+    else changes.set(key, value);
     this.#wake?.();
-    if (!changes || changes.size < (this.#heldChanges.length + 1) * COUNTED_KEYS) return;
+    if (changes.size < (this.#heldChanges.length + 1) * COUNTED_KEYS) return;
     const fits = changes.size <= this.#changesMax * (account.isFull ? FULL_SHARE : 1);
     const release = fits && account.holdResponse(COUNTED_KEYS * ENTRY_BYTES);
     if (release) this.#heldChanges.push(release);
     else this.restart();
   }
 
-  async #sendRound(source: SharedStateSource): Promise<void> {
-    const { session, subscription } = this;
-    let round: Round = { entries: [], isWhole: false };
+  async #follow(): Promise<void> {
+    const { clock } = this.session.clients;
+    const { signal, view } = this;
+    if (!(this.#digest && view.isCurrent)) await view.catchUp();
+    while (!signal.aborted) {
+      if (this.#changes?.size === 0 && this.#needed <= this.#begun) {
+        await new Promise<void>((resolve) => (this.#wake = resolve));
+        continue;
+      }
+      await this.#sendRound();
+      if (this.#needed > this.#begun) continue;
+      await sleep(clock, Math.floor(this.#changesMax / KEYS_PER_MS), { signals: [signal], sleepers: this.#pause });
+    }
+  }
+
+  async #sendRound(): Promise<void> {
+    const { session, subscription, signal } = this;
+    let round = this.#digest && (await this.#resume(this.#digest));
     let at = 0;
     const sendPiece = () => {
-      if (at === 0) {
-        this.#begun++;
-        round = this.#changes ? { entries: [...this.#changes], isWhole: false } : this.#listAll(source);
-        this.#heldRound.push(...this.#heldChanges.splice(0));
-        this.#changes = new Map();
-      }
+      round ??= this.#beginRound();
       const { frame, entries, isLast } = session.clients.statePieces.find(round, at) ?? this.#encodePiece(round, at);
       at += entries.length;
       // Charged afterwards, because nothing is compressed for a user in debt.
       const sent = session.respond(subscription, frame);
-      session.account.spend(frame.length / ENCODE_BYTES + entries.length / 4);
+      this.#charge(frame.length, entries.length);
       if (isLast) {
         this.#queued = this.#begun;
         this.#isWaitingForLink = this.socket.trackQueued();
@@ -181,12 +203,74 @@ export class StateFeed {
       return sent;
     };
     // Only a new list waits for memory. The other pieces free it.
-    do await this.#inTurn(at === 0 && !this.#changes, sendPiece);
-    while (at < round.entries.length && !this.#stop.signal.aborted);
+    do await this.#inTurn(!round && !this.#changes, sendPiece);
+    while (round && at < round.entries.length && !signal.aborted);
+    this.#releaseRound();
+  }
+
+  /** Takes the changes, or lists all entries. */
+  #beginRound(): Round {
+    const changes = this.#changes;
+    const round = changes ? { entries: [...changes], isWhole: false } : this.view.list();
+    this.#begun++;
+    this.#heldRound.push(...this.#heldChanges.splice(0));
+    this.#changes = new Map();
+    this.#unsent = undefined;
+    if (changes) return round;
+    const release = this.session.account.holdResponse(round.entries.length * ENTRY_BYTES);
+    if (release) this.#heldRound.push(release);
+    this.#changesMax = Math.max(CHANGES_MIN, round.entries.length);
+    return round;
+  }
+
+  #releaseRound(): void {
     for (const release of this.#heldRound.splice(0)) release();
   }
 
-  /** Runs work when the user's account allows it, and waits until the send queue is short. */
+  /**
+   * Begins the first round after a resume, with only the parts in which the browser differs.
+   * @returns `undefined` if the view must be listed again.
+   */
+  async #resume(digest: Int32Array): Promise<Round | undefined> {
+    this.#digest = undefined;
+    let all: Round | undefined;
+    let at = 0;
+    const subtractPiece = () => {
+      all ??= this.#beginRound();
+      const start = at;
+      let bytes = 0;
+      for (; at < all.entries.length && bytes < PIECE_BYTES; at++) {
+        const entry = this.#encode(all, at);
+        addToDigest(digest, entry.key, entry.value as Uint8Array, -1);
+        bytes += bytesOf(entry);
+      }
+      this.#charge(bytes, at - start);
+      return undefined;
+    };
+    do await this.#inTurn(!all, subtractPiece);
+    while (all && at < all.entries.length && !this.signal.aborted);
+    let kept = 0;
+    for (let part = 0; part < PARTS; part++) if (!digest[2 * part] && !digest[2 * part + 1]) kept += 2 ** part;
+    // The browser may be ahead of the list. The changes since then join this round, so that no entry goes back.
+    if (kept !== ALL_PARTS) await this.view.catchUp();
+    if (!all || !this.#changes) {
+      await this.view.catchUp();
+      return void this.#releaseRound();
+    }
+    const isKept = (key: string) => (kept & partBit(key)) !== 0;
+    const entries = new Map(all.entries.filter(([key]) => !isKept(key)));
+    for (const [key, value] of this.#beginRound().entries) {
+      if (value === undefined && !isKept(key)) entries.delete(key);
+      else entries.set(key, value);
+    }
+    return { entries: [...entries], isWhole: true, kept };
+  }
+
+  #charge(bytes: number, entries: number): void {
+    this.session.account.spend(bytes / ENCODE_BYTES + entries / 4);
+  }
+
+  /** Runs work when the user's account allows it, and waits until the send queue is short. It skips it after `stop`. */
   #inTurn(needsMemory: boolean, work: () => Promise<void> | undefined): Promise<void> {
     return new Promise((resolve, reject) => {
       const start = (release: () => void) => {
@@ -197,24 +281,9 @@ export class StateFeed {
           reject(error);
         }
       };
-      this.#intake.add({ bytes: 0, holds: needsMemory ? 'response' : undefined, receivers: () => 1, start });
+      if (this.signal.aborted) resolve();
+      else this.#intake.add({ bytes: 0, holds: needsMemory ? 'response' : undefined, receivers: () => 1, start });
     });
-  }
-
-  #listAll(source: SharedStateSource): Round {
-    const entries = [...source.entries()] as [string, unknown][];
-    // At once, because a browser can stop after the first piece and ask again.
-    this.session.account.spend(entries.length * LIST_DELIVERIES);
-    if (entries.length > KEYS_MAX)
-      throw new Unsendable('ERR_TOO_LARGE', `the shared state has ${entries.length} keys; the limit is ${KEYS_MAX}`);
-    const release = this.session.account.holdResponse(entries.length * ENTRY_BYTES);
-    if (release) this.#heldRound.push(release);
-    this.#changesMax = Math.max(CHANGES_MIN, entries.length);
-    // Each replica lists a map in the order of arrival. The order of any other source may have a meaning.
-    if (Reflect.get(source, Symbol.toStringTag) !== 'StoreMap') return { entries, isWhole: true };
-    this.session.account.spend(entries.length * LIST_DELIVERIES);
-    entries.sort((a, b) => (a[0] < b[0] ? -1 : 1));
-    return { entries, isWhole: true, storeMap: Reflect.get(source, 'key') };
   }
 
   #encodePiece(round: Round, start: number): Piece {
@@ -224,42 +293,26 @@ export class StateFeed {
     for (let bytes = 0; at < round.entries.length && bytes < PIECE_BYTES; at++) {
       // Otherwise one longer value would shift all later pieces.
       if (at > start && clients.statePieces.find(round, at)) break;
-      const entry = this.#encode(...(round.entries[at] as [string, unknown]));
-      const entryBytes = entry.key.length + (entry.value?.length ?? 0) + 4;
-      if (entryBytes > PIECE_BYTES && at > start) break;
-      bytes += entryBytes;
+      const entry = this.#encode(round, at);
+      if (bytesOf(entry) > PIECE_BYTES && at > start) break;
+      bytes += bytesOf(entry);
       encoded.push(entry);
     }
     const flags = { isFirst: round.isWhole && start === 0, isLast: at === round.entries.length };
-    const frame = clients.encode({ kind: 'state', ...flags, entries: encoded });
+    const frame = clients.encode({ kind: 'state', ...flags, entries: encoded, kept: round.kept });
     const piece = { ...flags, frame, entries: round.entries.slice(start, at) };
     clients.statePieces.keep(round, piece);
     return piece;
   }
 
-  #encode(key: string, value: unknown): StateEntry {
-    if (typeof key !== 'string') throw new Unsendable('ERR_CODEC', 'the keys of a shared state must be strings');
-    const { shell } = this.session.clients;
-    try {
-      if (key.length > SHORT_KEY_LENGTH) shell.encode([key, value ?? null]);
-      return { key, value: value === undefined ? undefined : shell.encode(value) };
-    } catch (error) {
-      const isLarge = (error as GossipError).code === 'ERR_TOO_LARGE';
-      const why = isLarge ? `is too large: ${errorMessage(error)}` : 'cannot be encoded; see the log of the gateway';
-      throw new Unsendable(isLarge ? 'ERR_TOO_LARGE' : 'ERR_CODEC', `a value of the shared state ${why}`, error);
-    }
+  #encode({ entries }: Round, at: number): StateEntry {
+    const [key, value] = entries[at] as [string, unknown];
+    return { key, value: value instanceof Encoded ? value.bytes : encodeEntry(this.session.clients.shell, key, value) };
   }
 }
 
-/** A state that cannot be sent. Final, since a retry would fail too. */
-class Unsendable extends Error {
-  constructor(
-    readonly code: GossipError['code'],
-    message: string,
-    cause: unknown = new Error(message),
-  ) {
-    super(message, { cause });
-  }
+function bytesOf({ key, value }: StateEntry): number {
+  return key.length + (value?.length ?? 0) + 4;
 }
 
 /** The error for the browser, which subscribes again after a temporary one. */

@@ -47,6 +47,10 @@ export class Snapshots {
     this.#rate = new TokenBucket(subscribesPerS, channelsMax + subscribesPerS);
   }
 
+  get isLoading(): boolean {
+    return this.#wanted.size > 0;
+  }
+
   add(subscriber: ClientSubscriber, subscription: number): void {
     if (this.#wanted.has(subscriber)) return;
     const request: Request = { subscriber, subscription, failures: 0 };

@@ -1,6 +1,6 @@
 /**
- * Keeps the encoded pieces of store maps for the next browser. Each browser's map is still loaded and listed for its
- * own user, and a piece is used only in place of the very same keys and values. So a write needs no invalidation, and
+ * Keeps the encoded pieces of store maps and loaded channels for the next browser. Each browser's entries are still
+ * listed for its own user, and a piece is used only in place of the very same keys and values. So a write needs no invalidation, and
  * nobody gets an entry that is not in their own list.
  */
 import type { Frame } from '../limits/shared-frames.js';
@@ -20,8 +20,10 @@ export interface Round {
   readonly entries: Entries;
   /** Whether they replace all others. */
   readonly isWhole: boolean;
-  /** The name of the store's map, if they are all of one. The values of other sources may be changed in place. */
-  readonly storeMap?: string;
+  /** The name of the store's map or the loaded channel, if they are all of one. Other values may change in place. */
+  readonly sharedAs?: string | undefined;
+  /** One bit for each part of the state that the browser keeps. `entries` has only the changes to those. */
+  readonly kept?: number;
 }
 
 /** Consecutive entries of a round, and their packet. */
@@ -39,8 +41,8 @@ export class StatePieces {
   #clearAtMs: number | undefined;
 
   /** @returns a piece that has the round's entries from this index on. */
-  find({ entries, storeMap }: Round, start: number): Piece | undefined {
-    const piece = this.#maps.get(storeMap)?.get(entries[start]?.[0] as string);
+  find({ entries, sharedAs }: Round, start: number): Piece | undefined {
+    const piece = this.#maps.get(sharedAs)?.get(entries[start]?.[0] as string);
     if (piece?.isFirst !== (start === 0) || piece.isLast !== (start + piece.entries.length === entries.length)) return;
     const isSame = piece.entries.every(([key, value], at) => {
       const entry = entries[start + at];
@@ -49,15 +51,15 @@ export class StatePieces {
     return isSame ? piece : undefined;
   }
 
-  keep({ storeMap }: Round, piece: Piece): void {
+  keep({ sharedAs }: Round, piece: Piece): void {
     const [first] = piece.entries;
-    if (storeMap === undefined || !first) return;
-    const pieces = this.#maps.get(storeMap) ?? new Map<string, Piece>();
+    if (sharedAs === undefined || !first) return;
+    const pieces = this.#maps.get(sharedAs) ?? new Map<string, Piece>();
     const replaced = pieces.get(first[0]);
     const bytes = this.#bytes + bytesOf(piece) - (replaced ? bytesOf(replaced) : 0);
     if (bytes > BYTES_MAX) return;
     this.#bytes = bytes;
-    this.#maps.set(storeMap, pieces.set(first[0], piece));
+    this.#maps.set(sharedAs, pieces.set(first[0], piece));
   }
 
   tick(nowMs: number): void {

@@ -2,10 +2,10 @@
 
 import { within } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
-import { andThen, isThenable, settle } from '../../base/now-or-later.js';
+import { andThen, isThenable, type MaybePromise, settle } from '../../base/now-or-later.js';
 import { validContext } from '../../base/tracing.js';
-import { applySchema } from '../../messages/message.js';
 import type { TypeKey } from '../../messages/message-types.js';
+import { type PruneOptions, pruneOrWait } from '../../messages/outgoing/prune.js';
 import { toFailure } from '../../subscriptions/calls.js';
 import {
   type ChannelMessage,
@@ -20,17 +20,27 @@ import {
 import type { CallPacket, ToClient } from '../../wire/client-packets.js';
 import { decodeValue } from '../../wire/env.js';
 import type { ConnectionLimits } from '../admission.js';
-import { CALLBACK_MS } from '../limits/callback-queue.js';
+import { boundsFor, encodePruned } from '../browser-data.js';
+import { CALLBACK_MS, isFinal } from '../limits/callback-queue.js';
 import type { Frame } from '../limits/shared-frames.js';
+import type { ParkedSubscription } from '../parking.js';
+import { isChannelOf, userPrefixOf } from '../scopes.js';
 import type { Applicant, ChannelChecks } from './checks.js';
 import type { Clients } from './clients.js';
 import type { Caller, ChannelAccess, PublishEvent } from './options.js';
 import { reviewPresence } from './presence.js';
 import { isSchemaFailure, Replacement } from './replacement.js';
 import type { Resume } from './resume.js';
+import type { StateView } from './state-view.js';
 
 type Subscribe = Extract<CallPacket, { kind: 'subscribe' }>;
 export type Publish = Extract<CallPacket, { kind: 'publish' }>;
+
+/**
+ * The time in the position of a subscription that may not read. A hub takes a future time as its present, so it
+ * replays nothing. Without any position it would be a new subscription, which ends if its presence is refused.
+ */
+const NO_REPLAY_TIME = 2 ** 53 - 1;
 
 /** What a subscriber needs of its session. */
 export interface SubscriberSession extends Caller {
@@ -50,6 +60,15 @@ export interface SubscriberSession extends Caller {
   /** Absent until the browser asks for a snapshot. */
   readonly snapshots: { remove(subscriber: ClientSubscriber): void } | undefined;
   end(mayReturn: boolean): void;
+}
+
+/** Sends a channel's shared state to one subscription. */
+interface Feed {
+  readonly view: StateView;
+  readonly isBehind: boolean;
+  flush(): Promise<void>;
+  restart(): void;
+  stop(): void;
 }
 
 /** How a message reports to its session. */
@@ -80,14 +99,13 @@ export class ClientSubscriber implements Subscriber, Applicant {
   /** Resolves when it is ready or has ended; absent after that. */
   starting: Promise<void> | undefined;
   /** Present while the browser follows the shared state. */
-  feed: { readonly isBehind: boolean; flush(): Promise<void>; restart(): void; stop(): void } | undefined;
+  feed: Feed | undefined;
   readonly #number: number;
   #writes = false;
   #isEnded = false;
   /** From the event `subscribed` until `unsubscribed`. */
   #isAnnounced = false;
-  /** Whether the application in the browser has subscribed to a channel. Inboxes and publishers have no events. */
-  readonly #isOrdinary: boolean;
+  readonly #isPublisher: boolean;
   readonly isResuming: boolean;
   /** The subscribe packet, while it waits for authorization. */
   #waiting: { readonly packet: Subscribe; readonly checks: ChannelChecks | undefined } | undefined;
@@ -104,7 +122,7 @@ export class ClientSubscriber implements Subscriber, Applicant {
     packet: Subscribe,
   ) {
     this.channel = packet.channel || INBOX + session.name;
-    this.#isOrdinary = packet.channel !== '' && !packet.isPublisher;
+    this.#isPublisher = packet.isPublisher === true;
     this.user = session.name;
     this.#number = packet.subscription;
     this.#call = packet.call;
@@ -126,13 +144,10 @@ export class ClientSubscriber implements Subscriber, Applicant {
 
   authorized(access: ChannelAccess): void {
     if (!this.#waiting) return;
-    const { position, presence, isPublisher } = this.#waiting.packet;
+    const { position, presence } = this.#waiting.packet;
     this.#waiting = undefined;
-    this.reads = access.read === true && !isPublisher;
-    this.watches = access.presence === true && !isPublisher;
-    this.#writes = access.write === true;
     try {
-      if (!this.reads && !this.watches && !this.#writes) throw this.#denial(isPublisher ? 'write access' : 'access');
+      ({ reads: this.reads, watches: this.watches, writes: this.#writes } = this.#rightsFrom(access));
       // A resumed subscription continues with the rights that it still has.
       if (presence && !this.watches && !position) throw this.#denial('presence');
       if (position && this.reads) this.#checkReplayBudget();
@@ -147,6 +162,70 @@ export class ClientSubscriber implements Subscriber, Applicant {
     } catch (error) {
       this.ended(error as GossipError);
     }
+  }
+
+  /**
+   * Calls `authorizeChannel` and `sharedState` again, after a later result of `authorize`. An outage changes nothing.
+   * @returns whether both have succeeded. Never rejects.
+   */
+  async checkAgain(): Promise<boolean> {
+    const { session, channel } = this;
+    if (this.#isEnded || isInbox(channel)) return true;
+    const hasResult = await new Promise<boolean>((resolve) => {
+      const authorized = (access: ChannelAccess) => {
+        if (!this.#isEnded) this.#update(access);
+        resolve(true);
+      };
+      const ended = ({ cause }: GossipError) => (isFinal(cause) ? authorized({}) : resolve(false));
+      session.clients.checksOf(session)?.add({ channel, isResuming: true, authorized, ended });
+    });
+    return this.#isEnded || (hasResult && ((await this.feed?.view.reopen?.()) ?? true));
+  }
+
+  #update(access: ChannelAccess): void {
+    try {
+      const { reads, watches, writes } = this.#rightsFrom(access);
+      this.#writes = writes;
+      // The browser learns these two rights when it subscribes, which it repeats after a temporary error.
+      if (reads !== this.reads || watches !== this.watches)
+        throw new GossipError('ERR_REFUSED', 'authorizeChannel has changed the rights', { temporary: true });
+    } catch (error) {
+      this.interrupt(error as GossipError);
+    }
+  }
+
+  /** @throws GossipError `ERR_REFUSED` if it has none, or the channel is outside its scope. */
+  #rightsFrom(access: ChannelAccess): { reads: boolean; watches: boolean; writes: boolean } {
+    const reads = access.read === true && !this.#isPublisher;
+    const watches = access.presence === true && !this.#isPublisher;
+    const writes = access.write === true;
+    if (!reads && !watches && !writes) throw this.#denial(this.#isPublisher ? 'write access' : 'access');
+    if (!access.shared) this.#checkScope();
+    return { reads, watches, writes };
+  }
+
+  #checkScope(): void {
+    const { from, clients } = this.session;
+    if (from.scope === undefined || isInbox(this.channel) || isChannelOf(from.scope, this.channel)) return;
+    const problem = `channel ${JSON.stringify(this.channel)} is outside the scope ${JSON.stringify(from.scope)}`;
+    const fix =
+      'start its name with the scope and a slash, or return shared: true with the rights from authorizeChannel';
+    clients.shell.count('leafNotAllowed');
+    clients.mistakes.channelOutsideScope(`${problem}; ${fix}`);
+    throw new GossipError('ERR_REFUSED', `${problem}; ${fix}`);
+  }
+
+  #mayReceive(type: TypeKey): boolean {
+    const { session } = this;
+    if (!session.mayReceive(type)) return false;
+    const { scope } = session.from;
+    if (scope === undefined || !isInbox(this.channel)) return true;
+    const { options, mistakes, shell } = session.clients;
+    const prefix = userPrefixOf(scope);
+    if (this.user.startsWith(prefix) || options.exposure.isShared(type)) return true;
+    shell.count('leafMessagesWithheld');
+    mistakes.userOutsideScope(type, prefix);
+    return false;
   }
 
   /** The client tries again later, from the same position. */
@@ -171,9 +250,13 @@ export class ClientSubscriber implements Subscriber, Applicant {
   publish(packet: Publish, hooks: PublishHooks): void {
     const { session } = this;
     const { saves } = session.clients;
-    const read = () => this.#read(packet);
+    let used = packet.payload;
+    const read = () =>
+      this.#read(packet, (payload) => {
+        used = payload;
+      });
     const browserContext = session.clients.shell.options.tracing && validContext(packet.context);
-    const publish = (payload = packet.payload) =>
+    const publish = (payload = used) =>
       this.port.publish(this, packet.seq, packet.type, payload, hooks.confirmed, browserContext);
     const checkOpen = () => {
       hooks.checkSession();
@@ -194,7 +277,8 @@ export class ClientSubscriber implements Subscriber, Applicant {
     const createReplacement = () =>
       new Replacement(session.clients.shell, {
         limits: session.limits,
-        validate: (payload) => this.#validate(packet.type, payload),
+        // No bounds: the fields in doubt would be the server's, and the browser's text could make them stay.
+        validate: (payload) => this.#validate(packet.type, payload, {}),
         charge: ({ length }) => {
           release?.();
           release = session.account.replaced(packet.payload.length, length, this.port.subscribers(this.channel));
@@ -222,22 +306,34 @@ export class ClientSubscriber implements Subscriber, Applicant {
     if (!isEnded) this.#unsaved = { packet, drop };
   }
 
-  /** @returns the schema's output, or a promise of it. */
-  #validate(type: TypeKey, payload: Uint8Array): unknown {
+  /** @returns the schema's output, and the payload without the fields that the schema does not use. */
+  #validate(
+    type: TypeKey,
+    payload: Uint8Array,
+    bounds: PruneOptions,
+  ): MaybePromise<{ data: unknown; payload: Uint8Array }> {
     const { shell, options, clock } = this.session.clients;
     const decoded = decodeValue(payload, shell.options);
     const schema = options.exposure.message(type)?.definition.schema;
-    const data = schema ? applySchema(schema, decoded) : decoded;
-    if (!isThenable(data)) return data;
-    return within(clock, CALLBACK_MS, { work: data }, `the schema took longer than ${CALLBACK_MS} ms`);
+    if (!schema) return { data: decoded, payload };
+    const work = andThen(pruneOrWait(schema, decoded, bounds), (pruned) => ({
+      data: pruned.output,
+      payload: encodePruned(shell, this.session, type, decoded, pruned) ?? payload,
+    }));
+    if (!isThenable(work)) return work;
+    return within(clock, CALLBACK_MS, { work }, `the schema took longer than ${CALLBACK_MS} ms`);
   }
 
-  #read({ seq, type, payload }: Publish): PublishEvent | Promise<PublishEvent> {
+  /** @param validated - gets the payload for the subscribers. */
+  #read({ seq, type, payload }: Publish, validated: (payload: Uint8Array) => void): MaybePromise<PublishEvent> {
     const { clients, from } = this.session;
     const { shell } = clients;
     return settle(
-      this.#validate.bind(this, type, payload),
-      (data): PublishEvent => ({ id: `${this.sender}:${seq}`, channel: this.channel, type, data, from }),
+      this.#validate.bind(this, type, payload, boundsFor(payload)),
+      (valid): PublishEvent => {
+        validated(valid.payload);
+        return { id: `${this.sender}:${seq}`, channel: this.channel, type, data: valid.data, from };
+      },
       (error) => {
         const { cause } = error as GossipError;
         shell.invalid('messagesInvalid', type, error, `type ${type} from client ${from.id}`);
@@ -271,7 +367,15 @@ export class ClientSubscriber implements Subscriber, Applicant {
     return this.#isAnnounced && this.reads;
   }
 
-  /** Ends it with a final error of the gateway. */
+  /** What others can see of it. Inboxes and publishers show nothing. */
+  get parked(): ParkedSubscription | undefined {
+    if (!this.#isAnnounced) return undefined;
+    const { channel, sender } = this;
+    const presence = this.port.sleep.presenceOf(this);
+    return { number: this.#number, channel, sender, isCounted: this.reads || this.watches, presence };
+  }
+
+  /** Ends it with an error of the gateway. */
   interrupt(error: GossipError): void {
     this.port.detach(this, false);
     this.ended(error);
@@ -303,13 +407,23 @@ export class ClientSubscriber implements Subscriber, Applicant {
   ready(position: Position, changes: readonly PresenceChange[]): void {
     const { session } = this;
     const { reads, watches: hasPresence } = this;
-    this.#isAnnounced = this.#isOrdinary;
+    // Inboxes and publishers have no events.
+    this.#isAnnounced = !this.#isPublisher && !isInbox(this.channel);
     if (this.#isAnnounced) session.clients.events.emit('subscribed', session.from, this.channel);
     const { snapshot, sharedState } = session.clients.options;
     const [hasSnapshot, hasState] = [!!snapshot && this.mayLoad, !!sharedState && this.mayLoad];
     const call = this.#call as number;
     session.sendResult(
-      { kind: 'ready', call, position, hasPresence, changes, reads, hasSnapshot, hasState },
+      {
+        kind: 'ready',
+        call,
+        position: reads ? position : { ...position, time: NO_REPLAY_TIME },
+        hasPresence,
+        changes,
+        reads,
+        hasSnapshot,
+        hasState,
+      },
       this.#number,
     );
     this.#endStart();
@@ -318,7 +432,7 @@ export class ClientSubscriber implements Subscriber, Applicant {
   message(message: ChannelMessage): void {
     const { session } = this;
     if (message.type === GAP_TYPE) this.gap();
-    if (!session.mayReceive(message.type)) return;
+    if (!this.#mayReceive(message.type)) return;
     const frame = session.clients.messageFrame(message);
     session.deliver(this.#number, frame);
     session.resume.delivered(frame);
@@ -332,12 +446,13 @@ export class ClientSubscriber implements Subscriber, Applicant {
     const { session } = this;
     if (this.isResuming) session.resume.resumed(bytes);
     if (this.#isEnded) return;
-    const frames = session.resume.encodeReplay(messages.filter(({ type }) => session.mayReceive(type)));
+    const frames = session.resume.encodeReplay(messages.filter(({ type }) => this.#mayReceive(type)));
     for (const frame of frames ?? []) session.send(this.#number, frame);
     if (!frames || messages.some(({ type }) => type === GAP_TYPE)) this.gap();
   }
 
   gap(): void {
+    this.feed?.view.gap?.();
     this.session.send(this.#number, this.session.clients.encode({ kind: 'gap' }));
   }
 

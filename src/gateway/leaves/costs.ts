@@ -30,6 +30,8 @@ export class LeafCosts {
   readonly #leases: Intake;
   #deferred: { readonly intake: Intake; readonly requests: Set<Deferral> } | undefined;
   #isClosed = false;
+  /** Its requests that have started, and have no response yet. */
+  #running = 0;
   /** Present once the deferred requests have outlived the connection. */
   #left: LeftBehind | undefined;
 
@@ -45,6 +47,11 @@ export class LeafCosts {
   /** Whether packets wait, other than deferred requests. */
   get isWaiting(): boolean {
     return this.#intake.jobs !== undefined;
+  }
+
+  /** Whether nothing waits, and every request has its response. */
+  get isIdle(): boolean {
+    return !this.isWaiting && !this.#deferred?.requests.size && this.#running === 0;
   }
 
   /** Calls `pass` when the user's limits allow it. */
@@ -127,10 +134,12 @@ export class LeafCosts {
     const key = this.#key(messageId);
     const end = () => {
       cancel();
+      this.#running--;
       if (unanswered.get(key) === end) unanswered.delete(key);
       release();
     };
     const cancel = clock.schedule(requestTimeoutMs, end);
+    this.#running++;
     unanswered.set(key, end);
   }
 }

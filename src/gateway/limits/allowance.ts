@@ -47,6 +47,12 @@ export class Allowance {
     };
   }
 
+  /** Takes other rates. The bursts stay, because the browser keeps the window of its terms. */
+  setRates({ messagesPerS, bytesPerS }: ConnectionLimits): void {
+    this.#messages.perS = messagesPerS;
+    this.#bytes.perS = bytesPerS;
+  }
+
   /** Subtracts a packet of the window. @returns whether the leaf may send it. */
   take(bytes: number, nowMs: number): boolean {
     const messagesLeft = this.#messages.available(nowMs);

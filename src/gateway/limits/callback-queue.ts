@@ -7,6 +7,7 @@ import { isolate } from '../../base/async-context.js';
 import type { Clock } from '../../base/clock.js';
 import { GossipError } from '../../base/errors.js';
 import { settle } from '../../base/now-or-later.js';
+import { RequestError } from '../../messages/request-error.js';
 import { Account } from './accounts.js';
 import { CallbackLimit, type LimitRules, type Outcome } from './callback-limit.js';
 import { SlowService } from './slow-service.js';
@@ -57,6 +58,11 @@ const TIMINGS = {
 export function isAbort(error: unknown): boolean {
   const { code, name } = Object(error);
   return code === 'ERR_ABORTED' || name === 'AbortError';
+}
+
+/** Whether a callback's exception is no outage: the application's own refusal, or an invalid result. */
+export function isFinal(error: unknown): boolean {
+  return error instanceof RequestError ? !error.temporary : error instanceof GossipError && error.code === 'ERR_OPTION';
 }
 
 type Run<T> = (call: { readonly signal: AbortSignal }) => T | PromiseLike<T>;

@@ -10,7 +10,7 @@ import { avoidedWorkerNotes, failingRequestNotes } from './call-faults.js';
 import { Caller } from './caller.js';
 import type { Result } from './calls.js';
 import { earlierDeaths } from './deaths.js';
-import { confirmed, deadReplicaNotes, diagnose, type Examination } from './diagnose.js';
+import { confirmed, diagnose, type Examination } from './diagnose.js';
 import { examine, withNames } from './examine.js';
 import { namesOf } from './names.js';
 import { addReported, harmlessNotes } from './reported.js';
@@ -187,7 +187,6 @@ function diagnosisOf(facts: Examination, findings: readonly Finding[]): Diagnosi
     ...harmlessNotes(facts, findings),
     ...failingRequestNotes(reports, names),
     ...avoidedWorkerNotes(reports, names),
-    ...deadReplicaNotes(facts),
   ];
   return {
     findings,

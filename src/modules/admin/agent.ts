@@ -162,15 +162,13 @@ export class Agent {
       const nowMs = this.#host.clock.now();
       return { nowMs, entries: this.#journal.entries.filter(({ atMs }) => nowMs - atMs <= ageMsMax) };
     },
-    forget: async ({ id }) => {
+    forget: ({ id }) => {
       this.#checkChange();
       const row = this.cluster.shell.core.members.get(id);
       if (row && isActive(row)) {
         throw new GossipError('ERR_REFUSED', `${this.cluster.address} sees the member as ${row.state}`);
       }
       this.cluster.forget(id);
-      // A store may count a member that is no longer in the member table.
-      for (const { actions } of this.#host.operables()) await actions?.forget?.({ id });
       this.cluster.logger.warn('an operator has removed a dead member', { id });
       return null;
     },

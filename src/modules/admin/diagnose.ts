@@ -294,27 +294,15 @@ function quorums({ reports, unanswered }: Examination, names: Names): Finding[] 
 const replacesDead = ({ reports }: Examination): boolean =>
   reports.length > 0 && reports.every((one) => one.hasBackend);
 
-const countedByStores = ({ reports }: Examination): Set<string> =>
-  new Set(reports.flatMap(({ stores }) => stores.flatMap(({ missing }) => missing)));
-
-/** Names the only effect that dead members have on a cluster with a backend. */
-export function deadReplicaNotes(facts: Examination): string[] {
-  const counted = replacesDead(facts) ? [...countedByStores(facts)] : [];
-  const effect = "still counts toward writes with acks: 'majority'; if you use those, pass a number instead, or run";
-  return counted.slice(0, 10).map((id) => `a dead replica ${effect} "isogossip forget ${id}"`);
-}
-
 function absent(facts: Examination, explained: Set<string>, names: Names): Finding[] {
   const { reports, unanswered, members, paths } = facts;
-  const counted = countedByStores(facts);
   const taken = new Set(reports.map(({ address }) => address));
   const alive = new Set(ids(members.filter(({ state }) => state === 'alive')));
   const blocked = new Set(paths.filter(({ to, tcp }) => tcp === 'failed' && alive.has(to)).map(({ to }) => to));
   return unanswered.flatMap(({ id, address, reason, message }): Finding[] => {
-    if (reason === 'dead' && !replacesDead(facts) && (counted.has(id) || !taken.has(address))) {
-      const effect = counted.has(id) ? ', and still counts toward store majorities' : '';
+    if (reason === 'dead' && !replacesDead(facts) && !taken.has(address)) {
       const fix = `restart it or repair its network; if it is stopped for good, run "isogossip forget ${id}"`;
-      return [{ code: 'member-dead', members: [id], message: `${names([id])} is dead${effect}`, fix }];
+      return [{ code: 'member-dead', members: [id], message: `${names([id])} is dead`, fix }];
     }
     if ((reason !== 'no-response' && reason !== 'refused') || blocked.has(id) || explained.has(id)) return [];
     const fix = 'check that its process runs, and that its event loop is not stalled';

@@ -14,7 +14,7 @@ export interface Forgotten {
 }
 
 /**
- * Removes a dead member from every member's table and from store majorities.
+ * Removes a dead member from every member's table.
  * @throws GossipError `ERR_REFUSED` or `ERR_UNKNOWN_MEMBER`. Nothing was changed.
  */
 export async function forgetMember(session: AdminSession, id: string): Promise<Forgotten> {
@@ -44,7 +44,7 @@ export async function forgetMember(session: AdminSession, id: string): Promise<F
     throw new GossipError('ERR_REFUSED', `cannot check that ${id} has stopped without exposing the token; ${fix}`);
   }
   checkAllowed(reports);
-  let isKnown = target !== undefined || reports.some(({ stores }) => stores.some((one) => one.missing.includes(id)));
+  let isKnown = target !== undefined;
   for (const report of new Map(reports.map((one) => [one.view, one])).values()) {
     const seen = (await session.membersAt(report)).find((member) => member.id === id);
     if (seen?.state === 'alive' || seen?.state === 'suspect') throw isAlive(`is ${seen.state} for ${report.address}`);

@@ -56,8 +56,7 @@ function summarizeQuorum(views: Group<QuorumReport>): QuorumStatus {
 
 function summarizeStore(replicas: Group<StoreReport>): StoreStatus {
   const { name, entries, bytes } = replicas.reduce((a, b) => (b.bytes > a.bytes ? b : a));
-  const missing = [...new Set(replicas.flatMap((replica) => replica.missing))];
-  return { name, entries, bytes, replicas: replicas.length, missing };
+  return { name, entries, bytes, replicas: replicas.length };
 }
 
 /** Adds up the members' calls. Failing requests come first, then those with the most failures. */

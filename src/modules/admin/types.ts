@@ -89,8 +89,6 @@ export interface StoreStatus {
   readonly bytes: number;
   /** The number of responding members that have it open. */
   readonly replicas: number;
-  /** The ids of absent members that count toward its majority. */
-  readonly missing: readonly string[];
 }
 
 /** A member that accepts leaves and clients. */

@@ -160,7 +160,7 @@ export class LeafConnector {
   /** The gateway does not know how large this leaf's own frames may be. */
   #begin(welcome: Extract<ToClient, { kind: 'welcome' }>): void {
     const { frameBytesMax } = this.host;
-    const own = frameBytesMax < (welcome.frameBytesMax ?? Infinity) && { frameBytesMax, frameOption: OWN_FRAMES };
+    const own = frameBytesMax < welcome.frameBytesMax && { frameBytesMax, frameOption: OWN_FRAMES };
     this.subscriptions.begin({ ...welcome, ...own, send: (one) => this.#send(one) });
   }
 

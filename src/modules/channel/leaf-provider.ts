@@ -1,8 +1,9 @@
 /** The calls of `Channels` at a leaf, which go through its gateway and are authorized there. */
 import { GossipError } from '../../base/errors.js';
-import { ModuleHost } from '../../cluster/module-host.js';
+import { ModuleHost, outgoingOf } from '../../cluster/module-host.js';
 import type { Cluster } from '../../index.js';
-import type { MessageType } from '../../messages/message.js';
+import { checkType, type MessageType } from '../../messages/message.js';
+import { keyOf } from '../../messages/message-types.js';
 import type { Subscription } from '../../subscriptions/subscription.js';
 import { LeafConnector } from './leaf-connector.js';
 import type { ChannelProvider, SubscribeOptions } from './provider.js';
@@ -35,13 +36,31 @@ export class LeafProvider implements ChannelProvider {
     if (user !== undefined)
       throw new GossipError('ERR_OPTION', "a leaf's user is set by its gateway; remove option user");
     const subscription = await this.connector.subscribe(name, options);
+    // Clients share the subscription's own function, and apply no schema.
+    const { publish } = subscription;
+    subscription.publish = (message, data) =>
+      this.#applySchema(message, data, (used) => publish(message, used as typeof data));
     open.add(subscription);
     subscription.on('closed', () => open.delete(subscription));
     return subscription;
   }
 
-  publish(name: string, type: string | number, data: unknown): Promise<void> {
-    return this.connector.publish(name, type, data);
+  publish(name: string, message: MessageType<unknown>, data: unknown): Promise<void> {
+    return this.#applySchema(message, data, (used) => this.connector.publish(name, keyOf(message), used));
+  }
+
+  /** Invalid data rejects the promise, as it does when the gateway finds it. */
+  #applySchema(message: MessageType<unknown>, data: unknown, publish: (used: unknown) => Promise<void>): Promise<void> {
+    checkType(message?.type, 0);
+    let used: unknown;
+    try {
+      used = outgoingOf(this.#host.cluster).data(message, data);
+    } catch (error) {
+      const refused = Promise.reject(error);
+      refused.catch(() => this.#host.handlerFailed('publish()', error));
+      return refused;
+    }
+    return publish(used);
   }
 
   on(event: MessageType<unknown> | 'gap', handler: (value: never) => unknown): () => void {
@@ -50,6 +69,10 @@ export class LeafProvider implements ChannelProvider {
 
   sendToUser(): never {
     throw onlyAtServers('sendToUser');
+  }
+
+  refresh(): never {
+    throw onlyAtServers('refresh');
   }
 
   count(): never {

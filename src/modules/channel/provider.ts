@@ -37,11 +37,12 @@ export interface ChannelProvider {
   readonly port?: ChannelPort;
   /** @param open - has the subscription from its start to its end. */
   subscribe(name: string, options: SubscribeOptions, open: Set<Subscription>): Promise<Subscription>;
-  publish(name: string, type: string | number, data: unknown): Promise<void>;
-  sendToUser(user: string, type: string | number, data: unknown): Promise<void>;
+  publish(name: string, message: MessageType<unknown>, data: unknown): Promise<void>;
+  sendToUser(user: string, message: MessageType<unknown>, data: unknown): Promise<void>;
   on(event: MessageType<unknown> | 'gap', handler: (value: never) => unknown): () => void;
   count(name: string): Promise<ChannelCount>;
   isOnline(user: string): Promise<boolean>;
+  refresh(name: string): Promise<void>;
   revoke(user: string, name: string): Promise<void>;
   declareServerOnly(pattern: string): void;
 }

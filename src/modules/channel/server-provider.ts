@@ -1,7 +1,10 @@
 /** The calls of `Channels` at a full member, which go straight to its hub. */
 import { GossipError } from '../../base/errors.js';
-import { settingsOf } from '../../cluster/module-host.js';
-import { INBOX } from '../../subscriptions/port.js';
+import { outgoingOf, settingsOf } from '../../cluster/module-host.js';
+import type { MessageType } from '../../messages/message.js';
+import { keyOf } from '../../messages/message-types.js';
+import { INBOX, REFRESH_TYPE } from '../../subscriptions/port.js';
+import { STATE_WAIT_MS } from '../../subscriptions/shared-state.js';
 import type { Subscription } from '../../subscriptions/subscription.js';
 import type { ChannelCount, ChannelProvider, SubscribeOptions } from './provider.js';
 import { ServerSubscriber } from './server-subscriber.js';
@@ -14,12 +17,21 @@ export class ServerProvider extends HubShell implements ChannelProvider {
     this.hub.declareServerOnly(pattern);
   }
 
-  publish(channel: string, type: string | number, data: unknown): Promise<void> {
-    return this.publishDraft({ channel, type, payload: this.host.encode(data), context: this.#tracer.inject?.() });
+  publish(channel: string, message: MessageType<unknown>, data: unknown): Promise<void> {
+    const payload = this.host.encode(outgoingOf(this.host.cluster).data(message, data));
+    return this.publishDraft({ channel, type: keyOf(message), payload, context: this.#tracer.inject?.() });
   }
 
-  sendToUser(user: string, type: string | number, data: unknown): Promise<void> {
-    return this.publish(INBOX + user, type, data);
+  sendToUser(user: string, message: MessageType<unknown>, data: unknown): Promise<void> {
+    return this.publish(INBOX + user, message, data);
+  }
+
+  async refresh(channel: string): Promise<void> {
+    const { host, hub } = this;
+    // Directly, because the hub may hold or refuse a message.
+    const loads = Array.from(hub.refreshListeners, (listener) => listener(channel));
+    const sent = this.publishDraft({ channel, type: REFRESH_TYPE, payload: host.encode(null) });
+    await host.within(Promise.allSettled([sent, ...loads]), STATE_WAIT_MS);
   }
 
   on(): never {

@@ -1,6 +1,8 @@
 /** Connects one subscription of a server's application to the hub. Closures would take several times its memory. */
 import { abortError, GossipError } from '../../base/errors.js';
 import type { Tracer } from '../../base/tracing.js';
+import { outgoingOf } from '../../cluster/module-host.js';
+import type { MessageType } from '../../messages/message.js';
 import {
   type ChannelMessage,
   GAP_TYPE,
@@ -81,9 +83,9 @@ export class ServerSubscriber implements Subscriber, SubscriptionOwner {
     this.provider.host.handlerFailed(what, error, undefined, index);
   }
 
-  publish(type: string | number, data: unknown): Promise<void> {
+  publish(type: string | number, data: unknown, message: MessageType<unknown>): Promise<void> {
     const { provider, channel, sender, user } = this;
-    const payload = provider.host.encode(data);
+    const payload = provider.host.encode(outgoingOf(provider.host.cluster).data(message, data));
     const context = this.tracer.inject?.();
     return provider.publishDraft({ channel, type, payload, sender, seq: ++this.#seq, user, context });
   }

@@ -1,5 +1,5 @@
 /**
- * The Go library's rule since v0.21: a leader must see more than half of the remembered number of candidates, so only
+ * The Go library's rule since v0.21: a leader needs more than half of the remembered number of candidates, so only
  * one side of a partition can have a leader.
  */
 
@@ -14,23 +14,27 @@ const GROW_MS = 30_000;
  */
 const SHRINK_MS = 60_000;
 
-/** How many departed candidates are remembered. Source: guess, far more than can repeat a leave message. */
-const LEFT_MAX = 1024;
+/** How many candidates are remembered by id. Source: guess, far more than an election has. */
+const KNOWN_MAX = 1024;
 
 export class VoterCount {
   /** The number of candidates, or 0 before the first call of `look`. */
   remembered = 0;
   #seen = 0;
   #sinceMs = 0;
-  /** Candidates that have left, and no longer count. */
-  readonly #left = new Set<string>();
+  /** Candidates that were seen and have not left, by when they were last seen. */
+  readonly #known = new Set<string>();
 
   /** @param least - `MinClusterSize`. */
   constructor(private readonly least: number) {}
 
   /** Updates the count from the candidates that are currently alive. */
   look(ids: readonly string[], nowMs: number): void {
-    for (const id of ids) this.#left.delete(id);
+    for (const id of ids) {
+      this.#known.delete(id);
+      this.#known.add(id);
+    }
+    for (const id of this.#known) if (this.#known.size > KNOWN_MAX) this.#known.delete(id);
     const seen = ids.length;
     if (seen !== this.#seen) {
       this.#seen = seen;
@@ -44,16 +48,16 @@ export class VoterCount {
     this.#sinceMs = nowMs;
   }
 
-  /** Stops counting a candidate that left gracefully, since it cannot be on the other side of a partition. */
-  recordLeave(id: string): void {
-    if (this.#left.has(id)) return;
-    if (this.#left.size >= LEFT_MAX) this.#left.delete(this.#left.values().next().value as string);
-    this.#left.add(id);
-    this.remembered = Math.max(1, this.remembered - 1);
+  /**
+   * Stops counting a candidate that has left or was forgotten, since it cannot be on the other side of a partition.
+   * @param alive - how many others are alive. If they fill the count, the candidate was already replaced.
+   */
+  recordLeave(id: string, alive: number): void {
+    if (this.#known.delete(id) && this.remembered > Math.max(1, alive)) this.remembered--;
   }
 
-  /** Whether this many candidates are enough for a leader. */
-  suffices(seen: number): boolean {
-    return seen > this.remembered / 2 && seen >= this.least;
+  /** How many candidates a leader needs, if so many are alive. */
+  quorum(alive: number): number {
+    return Math.max(this.least, Math.floor(Math.max(alive, this.remembered) / 2) + 1);
   }
 }

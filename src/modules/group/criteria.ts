@@ -3,7 +3,7 @@
  * library's node groups, so that a group has the same members on both sides.
  */
 import { GossipError } from '../../base/errors.js';
-import { isYes, readOptions } from '../../base/read-options.js';
+import { checkSelector, isYes, readOptions } from '../../base/read-options.js';
 import type { Member } from '../../index.js';
 
 /**
@@ -39,7 +39,7 @@ export interface GroupCriteria {
 export function matcher(criteria: GroupCriteria): (member: Member) => boolean {
   const { tag, where = {} } = readOptions(criteria, { tag: 'any', where: 'object' });
   if (tag !== undefined && typeof tag !== 'string') throw new GossipError('ERR_OPTION', 'option tag must be a string');
-  if (tag === '') throw new GossipError('ERR_OPTION', 'option tag is empty; omit it to match members with any tag');
+  checkSelector(criteria, 'tag');
   const tests = Object.entries(where).map(([key, criterion]) => [key, compile(key, criterion)] as const);
   return ({ tags, metadata }) =>
     (tag === undefined || tags.includes(tag)) &&

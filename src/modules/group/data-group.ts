@@ -1,7 +1,7 @@
 /** A group with a value for each member, such as a connection or its last message. */
 import { whenAborted } from '../../base/drive.js';
 import { GossipError } from '../../base/errors.js';
-import { readOptions } from '../../base/read-options.js';
+import { checkSelector, readOptions } from '../../base/read-options.js';
 import type { Cluster, Member, MemberId } from '../../index.js';
 import type { GroupCriteria } from './criteria.js';
 import { Group } from './group.js';
@@ -35,6 +35,7 @@ export class DataGroup<T> extends Group {
     const { create, update = (value: T) => value, drop, ...criteria } = readOptions(options, kinds);
     if (typeof create !== 'function')
       throw new GossipError('ERR_OPTION', 'option create must be a function that takes a member');
+    checkSelector(options, 'tag');
     super(cluster, criteria);
     this.#drop = drop;
     const take = ({ member }: GroupEvent) => {

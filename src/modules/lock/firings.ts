@@ -116,7 +116,7 @@ export class Firings {
     if (mark) return { atMs: row?.[mark.field] || null };
     const { doneMs, skippedMs, runs } = row ?? NO_RUNS;
     const firing = { atMs: row?.atMs ?? null, firstMs: row?.firstMs ?? null, isPending: row?.confirms === false };
-    return { ...firing, doneMs, skippedMs, runs };
+    return { ...firing, key: row?.key ?? null, doneMs, skippedMs, runs };
   }
 
   snapshot(): FiringsState {

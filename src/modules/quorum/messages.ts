@@ -30,7 +30,7 @@ type Body =
       readonly forced: boolean;
       readonly anew: boolean;
       readonly names: readonly string[];
-      /** The candidate's wall clock. Without it, a new voter of 0.9.0 raises its term. */
+      /** The candidate's wall clock. A voter of 0.10.0 refuses a vote without it. */
       readonly wallMs: number;
     }
   | {

@@ -72,6 +72,7 @@ export class Claims {
   constructor(
     private readonly locks: Locks,
     private readonly name: string,
+    private readonly plan: string,
     private readonly settings: Settings,
     private readonly commands: Capacity['commands'],
     private readonly handlers: ClaimHandlers,
@@ -225,6 +226,7 @@ export class Claims {
     try {
       claim = await this.locks.claimFiring(this.#key(), atMs, {
         lock: this.#runLock(atMs),
+        plan: this.plan,
         onTaken: (previousMs) => this.handlers.onTaken(atMs, previousMs),
         onLocked: (token) => {
           started = this.#recordStart(atMs, token);

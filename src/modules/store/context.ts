@@ -4,7 +4,6 @@ import type { Entry, EntryData } from './entry.js';
 import type { HybridClock } from './hybrid-clock.js';
 import type { Effect, ReplicaOptions } from './machine.js';
 import type { EntriesMessage } from './messages.js';
-import type { ReplicaSet } from './replica-set.js';
 import type { Seen } from './seen.js';
 import type { Table } from './table.js';
 import type { VersionVectors } from './version-vectors.js';
@@ -15,11 +14,12 @@ export interface ReplicaContext {
   readonly table: Table;
   readonly vectors: VersionVectors;
   readonly seen: Seen;
-  readonly replicaSet: ReplicaSet;
   readonly clock: HybridClock;
   readonly unixMs: number;
   readonly alive: readonly string[];
   readonly all: readonly string[];
+  /** Those of `alive` that are no leaves. */
+  readonly servers: readonly string[];
   mint(): number;
   nextRef(): number;
   messageOf(entries: readonly Entry[], first?: readonly string[]): EntriesMessage;

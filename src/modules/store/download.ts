@@ -4,14 +4,14 @@
  * does not respond is not awaited if another has synced with it. While a seed refuses this member, only a replica that
  * has finished will do, because all the new ones may have the same wrong settings.
  */
-import type { ModuleHost } from '../../cluster/module-host.js';
+import { isActive, type ModuleHost } from '../../cluster/module-host.js';
 import { REPLICAS_MAX } from './version-vectors.js';
 
 /** How long after the join a download may delay readiness. Source: guess, 64 MiB at 10 Mbit/s. */
 export const DOWNLOAD_MS = 60_000;
 /** How long the seeds may take to respond. Source: `joinTimeoutMs`. */
 export const SEEKING_MS = 5000;
-/** How long a silent seed, or a source that was declared dead, is awaited. Source: guess, above a pause of 10 s. */
+/** How long a silent seed, or a replica that was declared dead, is awaited. Source: guess, above a pause of 10 s. */
 const LOST_MS = 15_000;
 /** The pauses between checks of the seeds, and between attempts to sync. Source: guess. */
 const CHECK_MS = 100;
@@ -22,8 +22,11 @@ interface DownloadingStore {
   replicas(): string[];
   /** Syncs with these members before any others. */
   syncWith(members: readonly string[]): void;
-  /** No full member has anything more. @param hasSynced - at least one of them keeps the store. */
-  downloaded(hasSynced: boolean): void;
+  /** No full member has anything more. */
+  downloaded(): void;
+  hasData(): boolean;
+  /** The member has a backend, and has never read from it which members run. */
+  awaitsBackend(): boolean;
 }
 
 export class Download {
@@ -39,9 +42,11 @@ export class Download {
   readonly #silent = new Set<string>();
   #pending: string[] = [];
   /** The latest member that has offered complete data. */
-  #source: { readonly id: string; lostUntilMs?: number } | undefined;
+  #source: string | undefined;
+  /** Members that were declared dead while they were awaited, and until when they still are. */
+  readonly #lost = new Map<string, number>();
   #hasSought = false;
-  readonly #seekUntilMs: number;
+  #seekUntilMs: number;
   /** The wait for silent seeds begins when there is one to try. Their lookup may take long. */
   #silentUntilMs: number;
   #hasTriedSeeds = false;
@@ -77,17 +82,24 @@ export class Download {
   }
 
   get #syncReason(): string | undefined {
+    const awaitsBackend = this.store.awaitsBackend();
+    if (awaitsBackend) this.#seekUntilMs = this.host.clock.now() + SEEKING_MS;
     const isLate = this.host.clock.now() >= this.#seekUntilMs;
     const mayIgnore = isLate && this.#hasSynced;
     const replicas = this.store.replicas();
-    // A replica that has gone may have passed its data to the others since they were asked.
-    if (this.#pending.some((id) => !replicas.includes(id))) this.#requested.clear();
+    for (const id of this.#pending.filter((one) => !replicas.includes(one))) {
+      // A replica that has gone may have passed its data to the others since they were asked.
+      this.#requested.clear();
+      if (id === this.#source || !this.store.hasData()) this.#lost.set(id, this.host.clock.now() + LOST_MS);
+    }
     this.#pending = replicas.filter((id) =>
       this.#requested.has(id) ? this.#requested.get(id) === 'ignores' && !mayIgnore : !this.#isCovered(id),
     );
     const hint = isLate ? "; the link may be slow, or the replicas' members option or clocks may differ" : '';
     if (this.#pending.length > 0) return `downloading its data from ${this.#pending.slice(0, 3).join(', ')}${hint}`;
-    if (this.#awaitsSource()) return `downloading its data from ${this.#source?.id}, which no longer responds`;
+    const lost = [...this.#lost].find(([id, untilMs]) => this.#mayReturn(id, untilMs));
+    if (lost) return `downloading its data from ${lost[0]}, which no longer responds`;
+    if (awaitsBackend) return 'waiting for the backend, which lists the members that may have its data';
     const { cluster, seeds, seedCheck } = this.host;
     this.#hasSought ||= isLate || (cluster.status !== 'connecting' && !seeds?.isTrying && !seedCheck?.isAsking);
     return this.#hasSought ? undefined : 'waiting for seeds that may have its data';
@@ -95,19 +107,19 @@ export class Download {
 
   /** Whether a silent member's data has arrived through another one. */
   #isCovered(id: string): boolean {
-    if (!this.#silent.has(id) || id === this.#source?.id) return false;
+    if (!this.#silent.has(id) || id === this.#source) return false;
     return this.syncedWith.some((other) => this.#loading.get(other)?.includes(id));
   }
 
-  /** A source that was declared dead during the download may only be paused. */
-  #awaitsSource(): boolean {
-    const source = this.#source;
-    if (!source || this.host.cluster.member(source.id)?.state !== 'dead') return false;
-    const nowMs = this.host.clock.now();
-    source.lostUntilMs ??= nowMs + LOST_MS;
-    if (nowMs < source.lostUntilMs) return true;
-    this.#source = undefined;
-    this.host.log('warn', `${source.id} stopped responding during the download, so data may be missing`);
+  /** A member that was declared dead may only be paused or cut off, unless another one has its address now. */
+  #mayReturn(id: string, untilMs: number): boolean {
+    const { clock, cluster } = this.host;
+    const member = cluster.member(id);
+    const isReplaced = () => cluster.members().some((one) => isActive(one) && one.address === member?.address);
+    const isDead = member?.state === 'dead' && (id === this.#source || !isReplaced());
+    if (isDead && clock.now() < untilMs) return true;
+    this.#lost.delete(id);
+    if (isDead) this.host.log('warn', `${id} stopped responding during the download, so data may be missing`);
     return false;
   }
 
@@ -120,7 +132,7 @@ export class Download {
     if (this.isComplete) return;
     this.#silent.delete(member);
     if (state === 'complete' && !this.host.cluster.member(member)?.via) {
-      this.#source = { id: member };
+      this.#source = member;
       this.host.seedCheck?.admitted();
     }
     if (state === 'loading')
@@ -149,7 +161,7 @@ export class Download {
     if (this.#loading.has(member)) this.check();
     else {
       this.#complete();
-      this.store.downloaded(true);
+      this.store.downloaded();
     }
   }
 
@@ -162,7 +174,7 @@ export class Download {
     const isDone = this.#syncReason === undefined;
     const isSeeking = !isDone && this.#pending.length === 0;
     this.#cancelTimer = this.host.clock.schedule(isSeeking ? CHECK_MS : RETRY_MS, () => this.check());
-    if (isDone) this.store.downloaded(this.#hasSynced);
+    if (isDone) this.store.downloaded();
     const mayBeApart = this.host.seedCheck?.isAsking || this.host.seedCheck?.mismatch;
     if (isDone && !this.host.isStarting && !this.#seedReason && !mayBeApart) this.#complete();
     else this.store.syncWith(this.#pending.filter((id) => !this.#requested.has(id)));

@@ -1,19 +1,25 @@
 /**
  * `isogossip/store/indexed-db`: saves a store in the browser's IndexedDB, so that a reloaded page
- * has its data immediately, even offline. Only one tab may open a database at a time. A second tab
- * gets `ERR_STORAGE`, except on plain-http pages, which lack the Web Locks API needed to detect it.
- * If the browser or a script deletes the open database, the store logs a warning and saves all of
- * its data again with the next change. On a leaf, the database has a separate copy of the store for each user.
+ * has its data immediately, even offline. One tab at a time holds the database's Web Lock and saves the store, and the
+ * others save their unsent writes. If the browser or a script deletes the open database, the store logs a warning and
+ * saves its data again with the next change. On a leaf, the database has a separate copy of the store for each user.
  */
 
 import { GossipError } from '../../base/errors.js';
 import { readOptions } from '../../base/read-options.js';
-import type { StoredCell, StoredChange, StoreOwner, StorePersistence } from './persistence.js';
+import { restoreNanoseconds, withNanoseconds } from './nanoseconds.js';
+import { type StoredCell, type StoredChange, type StoreOwner, type StorePersistence, UNSENT } from './persistence.js';
 
 /** Options of {@link indexedDbStorage}. */
 export interface IndexedDbStorageOptions {
   /** The name of the database. Each store needs its own. */
   name: string;
+  /**
+   * The user who is logged in, as `authorize` returns it. That user's copy then opens at once, also offline. If the
+   * gateway admits anybody else, the store syncs nothing and closes. By default, a user's copy opens once that user is
+   * admitted.
+   */
+  user?: string | undefined;
   /**
    * Asks the browser not to evict this site's data when disk space is low
    * (`navigator.storage.persist()`). Default: on, except in Firefox.
@@ -21,6 +27,9 @@ export interface IndexedDbStorageOptions {
    */
   persist?: boolean;
 }
+
+/** The names of the databases that this page has open. Two stores in one would mix their data. */
+const OPEN = new WeakMap<object, Set<string>>();
 
 /**
  * Creates a `storage` that saves a store in IndexedDB.
@@ -34,48 +43,51 @@ export interface IndexedDbStorageOptions {
  * ```
  */
 export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersistence {
-  const { name, persist } = readOptions(options, { name: 'text', persist: 'flag' });
+  const { name, user, persist } = readOptions(options, { name: 'text', user: 'text', persist: 'flag' });
   if (!name) throw new GossipError('ERR_OPTION', 'option name is missing or empty: pass the name of a database');
-  /** Marks our writes. While this page was in the back-forward cache, another one may have written. */
-  const me = crypto.getRandomValues(new Uint32Array(4)).join('-');
-  let last: unknown;
+  if (user === '') throw new GossipError('ERR_OPTION', 'option user is empty: omit it if nobody is logged in');
   let database: IDBDatabase | undefined;
+  let preparing: Promise<boolean> | undefined;
   /** What this connection has saved last. Each write is a request to another process. */
   let savedFloor: number | undefined;
-  let connecting: Promise<IDBDatabase> | undefined;
-  /** The content of the database is not known, so the next save writes everything. */
-  let needsFullSave = false;
-  let snapshot: () => StoredChange;
   let owner: StoreOwner | undefined;
-  let unlock: (() => Promise<void>) | undefined;
+  let hasLock = false;
+  /** Counts the events after which the store must read the database again, and has its value at the last read. */
+  let [events, readAfter] = [0, 0];
+  /** Releases the lock, or stops waiting for it. */
+  let unlock = async () => {};
   /** Settles when the page has left the back-forward cache. */
   let awake = Promise.resolve();
-  const closing = new AbortController();
+  let closing = new AbortController();
 
   /** The next save connects again. */
   const disconnect = () => {
     database?.close();
-    database = connecting = undefined;
+    database = savedFloor = undefined;
   };
   const lost = (how: string) => {
     disconnect();
-    needsFullSave = true;
-    owner?.warn(`the database ${name} ${how}; the next change saves the whole store again`);
+    events++;
+    owner?.warn(`the database ${name} ${how}; the next change saves the store again`);
   };
-  const release = async () => {
+  const release = () => {
     disconnect();
-    const free = unlock;
-    unlock = undefined;
-    await free?.();
+    hasLock = false;
+    return unlock();
+  };
+  /** @returns a promise that resolves once it is known whether the lock is free. */
+  const requestLock = () => {
+    const request = lock(`isogossip store ${name}`, (isHeld) => {
+      hasLock = isHeld;
+      events++;
+      // The tab that has gone may have left writes. A deleted database stays so until the next change.
+      if (owner && isHeld && database) prepare().catch(() => {});
+    });
+    unlock = request.unlock;
+    return request.tried;
   };
 
   const connect = async () => {
-    await awake;
-    unlock ??= await lock(`isogossip store ${name}`, () => {
-      // The next save finds that another page has the lock, and reports it.
-      unlock = undefined;
-      disconnect();
-    });
     const request = indexedDB.open(name, 1);
     request.onupgradeneeded = () => {
       request.result.createObjectStore('cells');
@@ -85,104 +97,124 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
     connection.onclose = () => lost('was closed by the browser, for example because site data was cleared');
     // A script that deletes the database would wait for this connection.
     connection.onversionchange = () => lost('was deleted by a script of this site');
-    if (owner) {
-      const by = await done(connection.transaction('meta').objectStore('meta').get('by'));
-      const found = by === last ? undefined : await readAll(connection);
-      if (found) owner.found(found);
-      last = by;
-    }
-    savedFloor = undefined;
-    database = connection;
     return connection;
   };
-  const connected = () => {
-    connecting ??= connect().finally(() => {
-      connecting = undefined;
-    });
-    return connecting;
+  const catchUp = async (found: (all: StoredChange) => void) => {
+    while (!database || readAfter !== events) {
+      await awake;
+      database ??= await connect();
+      const after = events;
+      if (readAfter !== after) found(await readAll(database));
+      readAfter = after;
+    }
+    return hasLock;
+  };
+  const prepare = () => {
+    preparing ??= catchUp((all) => owner?.found(all, true))
+      .catch((error) => failed('read', error))
+      .finally(() => {
+        preparing = undefined;
+        if (closing.signal.aborted) disconnect();
+      });
+    return preparing;
   };
 
-  const refuse = (what: string, error: unknown) => {
-    if (error instanceof GossipError) return error;
+  const failed = (what: string, error: unknown): never => {
+    // In Firefox, a connection that has failed on a full disk takes no more changes.
+    disconnect();
+    if (error instanceof GossipError) throw error;
     const isFull = (error as DOMException | null)?.name === 'QuotaExceededError';
     const hint = isFull ? '; the site has exceeded its storage quota, or the disk is full' : '';
-    return new GossipError('ERR_STORAGE', `the database ${name} cannot be ${what}: ${String(error)}${hint}`, {
-      cause: error,
-    });
+    const text = `the database ${name} cannot be ${what}: ${String(error)}${hint}`;
+    throw new GossipError('ERR_STORAGE', text, { cause: error });
   };
 
-  const write = async (connection: IDBDatabase, change: StoredChange) => {
-    const isFull = needsFullSave;
-    const { put, drop, floor } = isFull ? snapshot() : change;
-    await new Promise<void>((resolve, reject) => {
-      const writing = connection.transaction(['cells', 'meta'], 'readwrite', { durability: 'strict' });
-      writing.oncomplete = () => resolve();
+  const write = async ({ put, drop, floor }: StoredChange) => {
+    if (!database) await prepare();
+    // Only a wrapper that hides `prepare` gets here.
+    if (!hasLock && ![...put.keys(), ...drop].every((id) => id.startsWith(UNSENT)))
+      throw new Error('another tab has the store open');
+    const connection = database as IDBDatabase;
+    const writing = connection.transaction(['cells', 'meta'], 'readwrite', { durability: 'strict' });
+    const written = new Promise((resolve, reject) => {
+      writing.oncomplete = resolve;
       writing.onabort = () => reject(writing.error);
-      try {
-        const entries = writing.objectStore('cells');
-        if (isFull) entries.clear();
-        for (const [id, entry] of put) entries.put(withNanoseconds(entry), id);
-        for (const id of drop) entries.delete(id);
-        const meta = writing.objectStore('meta');
-        if (floor !== savedFloor) meta.put(floor, 'floor');
-        if (last !== me) meta.put(me, 'by');
-        // Without `commit()` the browser waits for the page. A page that is closed now would lose the change.
-        writing.commit();
-      } catch (error) {
-        // Saves the change as a whole or not at all.
-        writing.abort();
-        throw error;
-      }
     });
-    last = me;
-    // The database was lost during the save.
-    if (connection !== database) return;
-    needsFullSave = false;
-    savedFloor = floor;
+    const entries = writing.objectStore('cells');
+    try {
+      for (const [id, entry] of put) entries.put(withNanoseconds(entry), id);
+      for (const id of drop) entries.delete(id);
+      if (hasLock) {
+        const meta = writing.objectStore('meta');
+        // A page of 0.10.0 that returns from the back-forward cache reads the database again if this has changed.
+        if (savedFloor === undefined) meta.put(Math.random(), 'by');
+        if (floor !== savedFloor) meta.put(floor, 'floor');
+        savedFloor = floor;
+      }
+      // Without `commit()` the browser waits for the page. A page that is closed now would lose the change.
+      writing.commit();
+    } catch (error) {
+      // Saves the change as a whole or not at all.
+      written.catch(() => {});
+      writing.abort();
+      throw error;
+    }
+    // A transaction of its own: in Chromium, a read in a failed one replaces its error, such as a full quota.
+    const range = IDBKeyRange.bound(UNSENT, `${UNSENT}\uffff`);
+    const unsent = hasLock ? readCells(connection.transaction('cells').objectStore('cells'), range) : undefined;
+    const [, cells] = await Promise.all([written, unsent]);
+    if (cells?.size) owner?.found({ put: cells, drop: [], floor });
   };
 
   /** A page in the back-forward cache must hold no lock, and cannot answer when another page wants the database. */
   const watchPage = () => {
-    const { signal } = closing;
     const { addEventListener: listen } = globalThis;
     const away = ({ persisted }: PageTransitionEvent) => {
       if (!persisted) return;
-      awake = new Promise((resolve) => listen('pageshow', () => resolve(), { once: true }));
       void release();
-      // Reads at once what another page has saved meanwhile. If that page still has the database, the next save reports
-      // it.
-      const reading = connected();
+      const shown = new Promise((resolve) => listen('pageshow', resolve, { once: true }));
+      awake = shown.then(() => (closing.signal.aborted ? undefined : requestLock()));
+      events++;
+      // Reads at once what another page has saved meanwhile.
+      const reading = prepare();
       reading.catch(() => {});
-      void awake.then(() => owner?.rereading?.(reading));
+      void shown.then(() => owner?.rereading?.(reading));
     };
-    listen?.('pagehide', away as (event: Event) => void, { signal });
+    listen?.('pagehide', away as (event: Event) => void, { signal: closing.signal });
   };
 
   return {
-    async open(all, reported) {
-      snapshot = all;
+    user,
+    prepare,
+    async open(_snapshot, reported) {
+      const kept: StoredChange[] = [];
+      closing = new AbortController();
       try {
-        const kept = await readAll(await connected());
-        owner = reported;
-        watchPage();
-        const decides = !/\bFirefox\//.test(navigator.userAgent);
-        if (persist ?? decides) navigator.storage?.persist?.().catch(() => {});
-        return [kept];
+        const names = OPEN.get(globalThis) ?? new Set();
+        if (names.has(name))
+          throw new GossipError(
+            'ERR_STORAGE',
+            `this page already has the database ${name} open; give each store its own`,
+          );
+        OPEN.set(globalThis, names.add(name));
+        closing.signal.onabort = () => names.delete(name);
+        await requestLock();
+        events++;
+        await catchUp((all) => kept.splice(0, 1, all));
       } catch (error) {
+        closing.abort();
         await release();
-        throw refuse('opened', error);
+        failed('opened', error);
       }
+      owner = reported;
+      watchPage();
+      const decides = !/\bFirefox\//.test(navigator.userAgent);
+      if (persist ?? decides) navigator.storage?.persist?.().catch(() => {});
+      return kept;
     },
-    async save(change) {
-      try {
-        await write(database ?? (await connected()), change);
-      } catch (error) {
-        // In Firefox, a connection that has failed on a full disk takes no more changes.
-        disconnect();
-        throw refuse('written', error);
-      }
-    },
+    save: (change) => write(change).catch((error) => failed('written', error)),
     async close() {
+      owner = undefined;
       closing.abort();
       await release();
     },
@@ -191,40 +223,14 @@ export function indexedDbStorage(options: IndexedDbStorageOptions): StorePersist
 
 async function readAll(connection: IDBDatabase): Promise<StoredChange> {
   const reading = connection.transaction(['cells', 'meta']);
-  const entries = reading.objectStore('cells');
-  const [ids, kept, floor] = await Promise.all([
-    done(entries.getAllKeys()),
-    done(entries.getAll()),
-    done(reading.objectStore('meta').get('floor')),
-  ]);
-  const put = new Map(ids.map((id, i) => [String(id), restoreNanoseconds(kept[i] as StoredCell)]));
-  return { put, drop: [], floor: (floor as number | undefined) ?? 0 };
+  const floor = done(reading.objectStore('meta').get('floor'));
+  const [put, last] = await Promise.all([readCells(reading.objectStore('cells')), floor]);
+  return { put, drop: [], floor: (last as number | undefined) ?? 0 };
 }
 
-/** The index of the item that follows an entry's value. */
-const NANOSECONDS = 8;
-
-type FineDate = Date & { nanoseconds?: number };
-
-/** All dates in a value, in a fixed order. */
-function datesIn(value: unknown, found: FineDate[] = []): FineDate[] {
-  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return found;
-  if (value instanceof Date) found.push(value);
-  else for (const part of Object.values(value)) datesIn(part, found);
-  return found;
-}
-
-/** IndexedDB drops the `nanoseconds` property of a date, so these are saved after the value. */
-function withNanoseconds(entry: StoredCell): StoredCell {
-  const all = datesIn(entry).map(({ nanoseconds = 0 }) => nanoseconds);
-  return all.some(Boolean) ? [...entry, all] : entry;
-}
-
-function restoreNanoseconds(entry: StoredCell): StoredCell {
-  const all = entry?.[NANOSECONDS];
-  if (!Array.isArray(all)) return entry;
-  for (const [i, date] of datesIn(entry).entries()) if (all[i]) date.nanoseconds = all[i];
-  return entry.slice(0, NANOSECONDS);
+async function readCells(entries: IDBObjectStore, range?: IDBKeyRange): Promise<StoredChange['put']> {
+  const [ids, kept] = await Promise.all([done(entries.getAllKeys(range)), done(entries.getAll(range))]);
+  return new Map(ids.map((id, i) => [String(id), restoreNanoseconds(kept[i] as StoredCell)]));
 }
 
 function done<T>(request: IDBRequest<T>): Promise<T> {
@@ -235,34 +241,33 @@ function done<T>(request: IDBRequest<T>): Promise<T> {
 }
 
 /**
- * Takes the Web Lock of a database.
- * @param onStolen - called when another page has taken the lock by force.
- * @returns a function that releases the lock, and resolves when another page can take it.
- * @throws GossipError `ERR_STORAGE`: another page has the lock, or the browser refuses it.
+ * Takes the Web Lock of a database, now or when it is free. A plain-HTTP page has no locks, so each one counts as the holder.
+ * @param changed - called when this page gets the lock, and when another one takes it by force.
  */
-function lock(name: string, onStolen: () => void): Promise<() => Promise<void>> {
-  if (!globalThis.navigator?.locks) return Promise.resolve(async () => {});
-  return new Promise((resolve, reject) => {
-    const refuse = (why: string, cause?: unknown) => reject(new GossipError('ERR_STORAGE', why, { cause }));
-    const ended = navigator.locks.request(name, { ifAvailable: true }, (held) => {
-      if (!held) {
-        refuse('another tab has the store open; give each tab its own database, or save the store in only one tab');
-        return undefined;
-      }
-      return new Promise<void>((release) => {
-        resolve(() => {
-          release();
-          return unlocked;
-        });
+function lock(name: string, changed: (isHeld: boolean) => void): { tried: Promise<void>; unlock(): Promise<void> } {
+  const locks = globalThis.navigator?.locks;
+  if (!locks) return { tried: Promise.resolve().then(() => changed(true)), unlock: async () => {} };
+  const end = new AbortController();
+  const { signal } = end;
+  let ended: Promise<unknown>;
+  const tried = new Promise<void>((resolve, reject) => {
+    const hold = (held: Lock | null) => {
+      resolve();
+      if (!held || signal.aborted) return false;
+      changed(true);
+      return new Promise((release) => signal.addEventListener('abort', release));
+    };
+    ended = locks
+      .request(name, { ifAvailable: true }, hold)
+      .then((wasHeld) => wasHeld || locks.request(name, { signal }, hold))
+      .catch((error) => {
+        reject(error);
+        if (!signal.aborted) changed(false);
       });
-    });
-    const unlocked = ended.then(
-      () => {},
-      (error) => {
-        // Either this or the callback settles the promise. The second call has no effect.
-        refuse(`the browser refused to lock the store: ${String(error)}`, error);
-        onStolen();
-      },
-    );
   });
+  const unlock = async () => {
+    end.abort();
+    await ended;
+  };
+  return { tried, unlock };
 }

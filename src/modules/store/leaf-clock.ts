@@ -19,6 +19,7 @@ const DRAFTS = '@';
 
 interface LeafReplica extends RedatingReplica {
   readonly antiEntropy: { met(members: readonly string[], nowMs: number): void };
+  readonly ownWriters: { marks(): EntryData[] };
   unixMs: number;
 }
 
@@ -125,7 +126,7 @@ export class LeafClock {
     const hadFuture = this.redating.problem() !== undefined;
     this.redating.run(this.drafts, this.#offsetMs, pausedAfter);
     if (!hadFuture) this.#warn(this.redating.problem());
-    if (marks.length > 0) replica.save([], marks);
+    if (marks.length > 0) replica.save(replica.ownWriters.marks(), marks);
     this.drafts.clear();
     this.isPaused = false;
     this.#pausedAfter = this.#query = undefined;
@@ -200,9 +201,7 @@ export class LeafClock {
   onResponse(member: string, message: unknown, ref: number): void {
     const time = (message as { k?: unknown[] } | null | undefined)?.k?.[0];
     const hasTime = typeof time === 'number';
-    const counts = this.isPaused
-      ? this.#query?.onResponse(ref, hasTime)
-      : this.replica.replicaSet.present().includes(member);
+    const counts = this.isPaused ? this.#query?.onResponse(ref, hasTime) : this.replica.servers.includes(member);
     if (!counts || !hasTime) return;
     const leadMs = unixMsOf(time) - (this.replica.unixMs - this.#offsetMs);
     if (this.#isNear(leadMs) && !this.#isNear(leadMs - this.#gatewayLeadMs)) this.#agreeing = member;

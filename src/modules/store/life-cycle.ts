@@ -1,4 +1,4 @@
-/** The states of a store's shell. Only the shell changes them, and its parts read them. */
+/** The states of a store's shell. Its parts read them, and report when the store has its data. */
 
 import { End } from '../../base/drive.js';
 
@@ -7,7 +7,7 @@ import { End } from '../../base/drive.js';
  * |---|---|---|---|
  * | `opening` | It has no store yet. | Ignored while the saved data is read. | `open`, `failed` |
  * | `failed` | It gets no store. | No longer routed here. | |
- * | `open` | Accepted. | Sent and received. | `closing` |
+ * | `open` | Accepted. It gets the store only once that has its data. | Sent and received. | `closing` |
  * | `closing` | Writes throw. | Received for the handover. The replica's requests are dropped. | `stopped` |
  * | `stopped` | Writes throw. | No longer routed here. The last save may still run. | |
  */
@@ -18,9 +18,23 @@ export class LifeCycle {
   #state: State = 'opening';
   readonly #end = new End();
   readonly #stop = new AbortController();
+  /** The data has come from a sync, a backend or a saved copy, or this is the first replica. It stays true. */
+  hasData = false;
+  #settle = (_refusal?: Error) => {};
+  /** What `createStore` waits for. */
+  readonly data = new Promise<void>((resolve, reject) => {
+    this.#settle = (refusal) => (refusal ? reject(refusal) : resolve());
+  });
 
-  get state(): State {
-    return this.#state;
+  gotData(): void {
+    this.hasData = true;
+    this.#settle();
+  }
+
+  /** Ends the wait for the data. */
+  refuse(error: Error): void {
+    this.data.catch(() => {});
+    this.#settle(error);
   }
 
   /** The saved data has been read. This stays true after closing. */

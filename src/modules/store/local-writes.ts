@@ -4,6 +4,7 @@ import { sleep } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { readOptions } from '../../base/read-options.js';
 import { isLeaf } from '../../cluster/module-host.js';
+import { markApplied } from '../../messages/request-error.js';
 import type { WriteOptions } from './handles.js';
 import type { Input, Write } from './machine.js';
 import type { Saving } from './saving.js';
@@ -31,9 +32,10 @@ export class LocalWrites {
   /** The store must be open. */
   write(write: Write, options: WriteOptions): Promise<void> {
     const { acks = 0, timeoutMs = 10_000 } = readOptions(options, { acks: 'any', timeoutMs: 'positive' });
-    if (acks !== 'majority' && !(Number.isInteger(acks) && acks >= 0)) {
+    if (!(Number.isInteger(acks) && acks >= 0)) {
       const shown = typeof acks === 'string' ? JSON.stringify(acks) : errorMessage(acks);
-      throw new GossipError('ERR_OPTION', `option acks is ${shown}; it must be a non-negative integer or "majority"`);
+      const majority = `for a majority, pass ${isLeaf(this.store.cluster) ? '2 with three replicas and 3' : '1 with three replicas and 2'} with five`;
+      throw new GossipError('ERR_OPTION', `option acks is ${shown}; it must be a non-negative integer: ${majority}`);
     }
     if (acks === 0 && (!this.saving.writeBehind || isLeaf(this.store.cluster))) {
       this.apply({ type: 'write', write, wanted: undefined });
@@ -62,7 +64,7 @@ export class LocalWrites {
     const confirmed = this.store.host.turns.after(this.saving.log ? this.#paced(saved, ref) : saved);
     // A caller that does not await the write finds the failure in the counters and the log.
     confirmed.catch((error) =>
-      this.store.host.failed('writesNotConfirmed', 'a write was not confirmed', error, 'warn'),
+      this.store.host.failed('writesNotConfirmed', 'a write was not confirmed', markApplied(error), 'warn'),
     );
     return confirmed;
   }

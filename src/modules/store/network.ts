@@ -2,16 +2,18 @@
 
 import { sleep } from '../../base/deadline.js';
 import { whenAborted } from '../../base/drive.js';
-import { DENIED_TEXT, errorMessage } from '../../base/errors.js';
+import { DENIED_TEXT, errorMessage, type GossipError } from '../../base/errors.js';
 import {
+  BRIEF_MS,
   type GatewayTime,
   gatewayTimeOf,
   isLeaf,
   leafUserOf,
+  perMember,
   sendUnless,
   settingsOf,
 } from '../../cluster/module-host.js';
-import type { GossipError, Member } from '../../index.js';
+import type { Member } from '../../index.js';
 import { SESSION_MS } from './anti-entropy.js';
 import type { Download } from './download.js';
 import type { StoreHandover } from './handover.js';
@@ -31,6 +33,7 @@ import {
 } from './messages.js';
 import { Oversize } from './oversize.js';
 import type { Peers } from './peers.js';
+import type { Readiness } from './readiness.js';
 import type { Saving } from './saving.js';
 import type { ShellContext } from './shell-context.js';
 
@@ -61,11 +64,15 @@ export class Network {
     private readonly store: ShellContext,
     private readonly peers: Peers,
     private readonly saving: Saving,
-    private readonly download: Download | undefined,
+    private readonly readiness: Readiness,
     private readonly handover: StoreHandover | undefined,
     private readonly onReadOnly: (response: unknown) => void,
   ) {
     this.oversize = isLeaf(store.cluster) ? new Oversize(store) : undefined;
+  }
+
+  get #download(): Download | undefined {
+    return this.readiness.download;
   }
 
   /** Registers the handlers. */
@@ -86,7 +93,13 @@ export class Network {
   }
 
   async #respond(from: Member, what: Query, message: unknown): Promise<object | undefined> {
-    if (!this.peers.belongs(from) || !this.store.life.hasOpened) return undefined;
+    if (!this.peers.belongs(from)) return what === 'compare' ? this.#exclusion(from, message) : undefined;
+    if (!this.store.life.hasOpened) return undefined;
+    // A leaf would take what this server has so far for the data.
+    if (from.via && this.#download && !this.store.life.hasData && what !== 'put') {
+      await this.store.host.within(this.store.life.data, BRIEF_MS);
+      if (!this.store.life.hasData) return undefined;
+    }
     // The application's function may have admitted this member since the last update.
     if (what === 'compare' && !this.store.replica.alive.includes(from.id)) this.peers.updateSoon();
     const ref = this.store.nextRef();
@@ -101,11 +114,11 @@ export class Network {
     if (response) this.oversize?.check(response);
     if (what === 'pull' && response) this.handover?.pulled(from.id, message as PullMessage, response as PullResponse);
     if (what === 'compare' && response) {
-      this.download?.requested(from.id);
+      this.#download?.requested(from.id);
       if (!(response as CompareResponse).p) this.handover?.matched(from.id);
       const leaves = this.store.life.isClosing || this.store.cluster.status === 'leaving';
-      const loading = this.download?.isComplete === false && { l: 1, y: from.via ? [] : this.download.syncedWith };
-      return { ...response, ...loading, ...(leaves && { z: 1 }) };
+      const loading = this.#download?.isComplete === false && { l: 1, y: from.via ? [] : this.#download.syncedWith };
+      return { ...response, ...loading, ...(!this.store.life.hasData && { d: 1 }), ...(leaves && { z: 1 }) };
     }
     if (what === 'put' && this.saving.log && (response as PutResponse | undefined)?.x === 0) {
       const signals = [this.store.life.signal];
@@ -116,6 +129,15 @@ export class Network {
     // An ack promises that the write is on this member's disk, or in its backend.
     if (what === 'put' && (await this.saving.writeBehind?.saved(RESPONSE_MS)) === false) return undefined;
     return response;
+  }
+
+  /** Only a member that waits for the data is told, because one of 0.10.0 could not read it. */
+  #exclusion({ id, via }: Member, comparison: unknown): object | undefined {
+    const { l, ro } = Object(comparison);
+    // The option `members` may need metadata that has not arrived yet.
+    if (!(l ?? ro) || !this.store.cluster.member(id)) return undefined;
+    const { serverOnly, tag } = this.store.options;
+    return { o: serverOnly && via ? 'serverOnly' : tag ? 'tag' : 'members' };
   }
 
   /** All stores share the send queue for a server, and so do the leaves of that server. What does not fit is lost. */
@@ -136,13 +158,14 @@ export class Network {
     if (this.store.life.isClosing) return;
     const compared = what === 'compare' && this.#showsSync(to) ? this.oversize?.comparing() : undefined;
     const { replica } = this.store;
-    const responded = (response: unknown) => {
+    const responded = (response: unknown, isRefused = false) => {
       if (what === 'compare' && !('ro' in message)) this.#readAccess(to, response);
       if (replica !== this.store.replica) return;
       if (response && !isNoResponse(response)) compared?.((response as CompareResponse).p === undefined);
-      if (what === 'compare' && response === undefined) this.download?.failed(to);
+      if (what === 'compare') this.readiness.compared(to, response, isRefused);
+      if (what === 'compare' && response === undefined) this.#download?.failed(to);
       else if (what === 'compare')
-        this.download?.responded(to, this.peers.stateOf(response), (response as CompareResponse | null)?.y);
+        this.#download?.responded(to, this.peers.stateOf(response), (response as CompareResponse | null)?.y);
       this.store.driver.dispatch({
         type: 'answered',
         from: to,
@@ -150,11 +173,12 @@ export class Network {
         ref,
       });
     };
-    this.#ask(ask).then(responded, (error: unknown) => {
+    const isLoading = what === 'compare' && !this.readiness.isReady;
+    this.#ask(isLoading ? { ...ask, message: { ...message, l: 1 } } : ask).then(responded, (error: unknown) => {
       const { code } = error as GossipError;
       if (code === 'ERR_REFUSED' && this.store.cluster.self.via) this.#warnOfRefusal(what);
       if (code === 'ERR_TOO_LARGE') this.oversize?.check(message);
-      responded(code === 'ERR_NO_HANDLER' ? null : undefined);
+      responded(code === 'ERR_NO_HANDLER' ? null : undefined, code === 'ERR_REFUSED');
     });
   }
 
@@ -165,7 +189,11 @@ export class Network {
     if (!isLeaf(cluster) || what === 'put')
       return cluster.request(to, QUERIES[what], message, { timeoutMs, signal: life.signal });
     const end = new AbortController();
-    const response = cluster.request(to, QUERIES[what], message, { timeoutMs: SESSION_MS, signal: end.signal });
+    const send = () => cluster.request(to, QUERIES[what], message, { timeoutMs: SESSION_MS, signal: end.signal });
+    // All stores share the link, so together they have one page in flight.
+    const pages = perMember(cluster, 'storePages', () => ({ last: Promise.resolve() as Promise<unknown> }));
+    const response = what === 'pull' ? pages.last.then(send) : send();
+    if (what === 'pull') pages.last = response.then(Boolean, Boolean);
     let { progress } = host;
     let untilMs = this.store.nowMs() + timeoutMs;
     const check = () => {
@@ -192,7 +220,7 @@ export class Network {
   #readAccess(from: string, response: unknown): void {
     const { cluster, host, life, replica } = this.store;
     if (!response || isNoResponse(response) || life.isClosing || !isLeaf(cluster)) return;
-    if (!replica.replicaSet.present().includes(from)) return;
+    if (!replica.servers.includes(from)) return;
     this.isReadOnly = (response as CompareResponse).ro !== undefined;
     try {
       if (this.isReadOnly) this.onReadOnly(response);
@@ -238,7 +266,7 @@ export class Network {
       return;
     }
     const { cluster, host, replica } = this.store;
-    const user = this.saving.copies?.current.user ?? null;
+    const user = this.saving.copies?.user ?? null;
     if (drafts || (user !== null && !cluster.self.via)) {
       // The leaf may be admitted as somebody else while the message is queued.
       const isWrong = (time: GatewayTime) =>

@@ -9,9 +9,7 @@ const REFUSAL_MS = 60_000;
 /** @param unixMs - the wall clock. */
 export function problemsOf(replica: Replica, unixMs: number): string[] {
   const ofClock = replica.leafClock?.problems() ?? [];
-  return [capacityProblem(replica, unixMs), replica.acks.majorityProblem(), ...ofClock].filter(
-    (one) => one !== undefined,
-  );
+  return [capacityProblem(replica, unixMs), ...ofClock].filter((one) => one !== undefined);
 }
 
 function capacityProblem(replica: Replica, unixMs: number): string | undefined {

@@ -17,8 +17,12 @@ export function pagesIn(window: number): number {
   return Math.ceil(window / PAGE_SCALE_MAX);
 }
 
-/** The window after a full page. @param window - the one with which it was requested. */
-export function nextWindow(window: number, tookMs: number): number {
+/**
+ * The window after a full page. A leaf has one page in flight, because its link may slow down at any moment, and all its
+ * messages then wait behind the pages: 22 s for one at 48 kbit/s.
+ * @param window - the one with which it was requested.
+ */
+export function nextWindow(window: number, tookMs: number, isLeaf: boolean): number {
   const next = Math.floor(window * Math.min(GROWTH_MAX, TARGET_MS / tookMs));
-  return Math.max(1, Math.min(next, WINDOW_MAX));
+  return Math.max(1, Math.min(next, isLeaf ? PAGE_SCALE_MAX : WINDOW_MAX));
 }

@@ -1,15 +1,20 @@
-/** Decides when `whenReady()` settles, and how long the store keeps a starting member unready. */
+/** Decides when a store has the cluster's data, and says what it waits for until then. */
 
 import { GossipError } from '../../base/errors.js';
 import { isLeaf } from '../../cluster/module-host.js';
+import { registerOf } from '../backend-register.js';
 import { scopeRefusal } from '../scoped-leaf.js';
 import { DOWNLOAD_MS, Download, SEEKING_MS } from './download.js';
+import { type CompareResponse, exclusionOf, isNoResponse } from './messages.js';
 import type { Peers } from './peers.js';
 import type { ShellContext } from './shell-context.js';
 
+/** How often a leaf without data asks the servers again. Source: as in a server's download. */
+const AGAIN_MS = 1000;
+
 /**
- * A store is ready when its download is done, and it has synced or is alone. The three flags behind that can become
- * true in any order, and then stay true.
+ * A store is ready when it has synced with a server. If no server keeps it, leaves are the source of the data, and
+ * without those it is the first replica.
  */
 export class Readiness {
   /** Only a full member has one. */
@@ -18,27 +23,39 @@ export class Readiness {
   /** What the callers of `whenReady()` wait for. A refusal rejects it, and the next caller gets a new one. */
   #waiting: Promise<void> | undefined;
   #settle = (_refusal?: GossipError) => {};
-  /** No full member has more data. */
-  #isDownloaded: boolean;
-  /** The replica has synced with another one, or has found that no member keeps the store. */
+  /** At a full member: no other one has more data. */
+  #isDownloaded = false;
+  /** The replica has synced with one that has its data. */
   #hasSynced = false;
-  /** `SEEKING_MS` have passed since the store opened. */
+  /** The members that had no data themselves at their latest comparison. */
+  readonly #empty = new Set<string>();
+  /** The members that refused their latest comparison, each with the option that is the cause. */
+  readonly #refusals = new Map<string, string>();
+  #membersRefusedMs: number | undefined;
+  /** `SEEKING_MS` have passed since the store was created. */
   #sought = false;
+  /** `health()` has the reason among those that keep the member unready. */
+  #delaysMember = false;
 
   constructor(
     private readonly store: ShellContext,
     private readonly peers: Peers,
   ) {
-    this.#isDownloaded = isLeaf(store.cluster);
     if (isLeaf(store.cluster)) return;
     this.download = new Download(store.host, {
       replicas: () => peers.replicas(),
       syncWith: (members) => void store.driver.dispatch({ type: 'sync', members }),
-      downloaded: (hasSynced) => {
+      downloaded: () => {
         this.#isDownloaded = true;
-        this.#checkReady(hasSynced);
+        this.check();
       },
+      hasData: () => store.life.hasData,
+      awaitsBackend: () => registerOf(store.cluster)?.isRead() === false,
     });
+  }
+
+  get isReady(): boolean {
+    return this.#isReady;
   }
 
   whenReady(): Promise<void> {
@@ -63,11 +80,46 @@ export class Readiness {
   /** Closing calls it too, so that no caller waits forever. */
   resolve(): void {
     this.#isReady = true;
+    this.#empty.clear();
+    this.#refusals.clear();
     this.#settle();
   }
 
+  /** What `createStore` waits for, unless that keeps the member unready. */
+  get problem(): string | undefined {
+    return this.store.life.hasData || this.#delaysMember ? undefined : this.#reason;
+  }
+
+  get #reason(): string {
+    const { cluster, life } = this.store;
+    if (!this.download && cluster.status !== 'connected') return 'waiting until a gateway admits this leaf';
+    if (!life.hasOpened) return 'loading its saved data';
+    const servers = this.#servers().slice(0, 3).join(', ');
+    if (this.download || !servers) return this.download?.reason ?? 'waiting for leaves that may have its data';
+    return `downloading its data from ${servers}; the link may be slow, they may still be starting or joining, or the server that keeps it may be away; if no server keeps it any more, restart the servers`;
+  }
+
+  /** Starts the wait for the data. */
+  start(): void {
+    const { host, life } = this.store;
+    this.#delayMember();
+    let cancel = () => {};
+    const askAgain = () => {
+      if (life.hasData || this.download) return;
+      if (life.hasOpened) this.membersChanged();
+      cancel = host.clock.schedule(AGAIN_MS, askAgain);
+    };
+    askAgain();
+    const late = () => {
+      this.#sought = true;
+      if (life.hasOpened) this.peers.update();
+      if (!life.hasData) host.log('warn', `createStore has not resolved yet: ${this.#reason}`);
+    };
+    host.onDetach(host.clock.schedule(SEEKING_MS, late), () => cancel());
+  }
+
   /** Keeps a starting full member unready until the store has its data. */
-  delayMember(): void {
+  #delayMember(): void {
     const { download } = this;
     const { host, life, options } = this.store;
     if (!download) return;
@@ -82,49 +134,105 @@ export class Readiness {
         'this member its settings and, for a new key, then rotate the key, or stop the old replicas and lose their data'
       );
     };
-    const reason = () => (life.hasOpened ? (seedReason() ?? download.reason) : 'loading its saved data');
-    host.notReadyAtStart(DOWNLOAD_MS, reason, () => seedReason() !== undefined);
+    const reason = () => (life.hasOpened && seedReason()) || (life.hasData ? download.reason : this.#reason);
+    this.#delaysMember = host.isStarting;
+    host.notReadyAtStart(DOWNLOAD_MS, reason, () => (life.hasOpened && !life.hasData) || seedReason() !== undefined);
     host.seedCheck?.storeOpened();
   }
 
-  /** Limits the wait for a cluster that is still connecting. */
-  startSeeking(): void {
-    const { host } = this.store;
-    const giveUp = () => {
-      this.#sought = true;
-      this.peers.update();
-    };
-    host.onDetach(host.clock.schedule(SEEKING_MS, giveUp));
+  membersChanged(): void {
+    if (this.download) this.download.check();
+    else if (!this.#isReady) this.store.driver.dispatch({ type: 'sync', members: this.#sources() });
+    this.check();
   }
 
-  membersChanged(): void {
-    this.download?.check();
-    this.#checkReady(false);
+  /** Takes the response to a comparison. @param isRefused - a gateway has refused it. */
+  compared(member: string, response: unknown, isRefused: boolean): void {
+    if (this.#isReady) return;
+    const option = isRefused && !this.download ? 'expose' : exclusionOf(response);
+    if (option) this.#refusals.set(member, option);
+    else this.#refusals.delete(member);
+    if (response && !isNoResponse(response)) {
+      if ((response as CompareResponse).d) this.#empty.add(member);
+      else this.#empty.delete(member);
+    }
+    if (Object(response).o === 'elsewhere') this.#empty.add(member);
+    if (option === 'members') this.#membersRefusedMs ??= this.store.host.clock.now();
+    // After the replica has taken the response.
+    if (option) queueMicrotask(() => this.check());
   }
 
   /** @param member - the replica that this one has synced with, if there is any. */
   synced(member: string | undefined): void {
-    if (member && !this.store.cluster.member(member)?.via) this.download?.synced(member);
-    this.#checkReady(member !== undefined || !this.#expectsReplica());
+    const isServer = member !== undefined && !this.store.host.member(member)?.via;
+    this.#hasSynced ||= member !== undefined && !this.#empty.has(member);
+    if (isServer && this.download) this.download.synced(member);
+    else if (isServer && !this.#isReady) this.#becomeReady();
+    this.check();
   }
 
-  /** Leaves are the source of the data only if no full member keeps the store. */
-  #checkReady(hasSynced: boolean): void {
-    this.#hasSynced ||= hasSynced;
-    const isAlone =
-      this.store.replica.alive.length === 0 && (this.#sought || this.store.cluster.status !== 'connecting');
-    if (!this.#isDownloaded || !(this.#hasSynced || (isAlone && !this.#expectsReplica()))) return;
+  check(): void {
+    const { cluster, host, life, options } = this.store;
+    if (this.#isReady || !life.hasOpened) return;
+    const excluded = this.#exclusion();
+    if (excluded) return void this.store.refuse(excluded);
+    const hasAskedLeaves = this.#hasSynced || this.#leaves().length === 0;
+    if (!this.download) {
+      if (cluster.status === 'connected' && this.#servers().length === 0 && hasAskedLeaves) this.#becomeReady();
+      return;
+    }
+    // A server does not depend on a tab that never responds.
+    if (!this.#isDownloaded || !(hasAskedLeaves || this.#sought)) return;
     // A durable store has read the cluster's data from the backend.
-    const refusal = this.store.options.durable ? undefined : this.store.host.seedCheck?.refusal;
-    if (!refusal || this.download?.isComplete) this.resolve();
-    else if (this.#waiting) {
-      const lacks = `the store "${this.store.options.name}" cannot get the cluster's data`;
-      this.#settle(new GossipError('ERR_JOIN_REJECTED', `${lacks}, because ${refusal}`));
+    const refusal = options.durable ? undefined : host.seedCheck?.refusal;
+    if (!refusal || this.download.isComplete) this.#becomeReady();
+    // Behind a load balancer, the next attempt may reach another member.
+    else if (this.#sought) {
+      const lacks = `the store "${options.name}" cannot get the cluster's data`;
+      this.store.refuse(new GossipError('ERR_JOIN_REJECTED', `${lacks}, because ${refusal}`));
     }
   }
 
-  /** Whether a server that has not appeared yet may have data for this leaf. A full member's download covers that. */
-  #expectsReplica(): boolean {
-    return !this.download && this.store.host.arrivingServers().some((one) => this.peers.chooses(one));
+  /** The error if every member that may have the data refuses this one. */
+  #exclusion(): GossipError | undefined {
+    const { cluster, host, options } = this.store;
+    // A server that its own option excludes opens a store of its own.
+    if (this.#refusals.size === 0 || (this.download && !this.peers.chooses(cluster.self))) return undefined;
+    const sources = this.#sources().filter((one) => !this.#empty.has(one));
+    const causes = sources.map((one) => this.#refusals.get(one));
+    const [option] = causes;
+    // The application's function may be about to admit a new member.
+    const isLate = this.download ? this.#sought : host.clock.now() - (this.#membersRefusedMs ?? 0) >= SEEKING_MS;
+    if (!option || causes.includes(undefined) || (causes.includes('members') && !isLate)) return undefined;
+    if (this.#hasSynced && (this.download || this.#servers().length === 0)) return undefined;
+    const name = JSON.stringify(options.name);
+    const why =
+      option === 'expose'
+        ? `the gateway refuses the store; add { store: ${name} } to its option expose`
+        : `the option ${option} of the store ${name} at ${sources[0]} excludes this member`;
+    return new GossipError('ERR_REFUSED', why);
+  }
+
+  #becomeReady(): void {
+    this.store.life.gotData();
+    this.resolve();
+    if (!this.download) this.store.driver.dispatch({ type: 'sync', members: [] });
+  }
+
+  /** The members to get the data from. */
+  #sources(): string[] {
+    const servers = this.#servers();
+    return servers.length > 0 || this.download ? servers : this.#leaves();
+  }
+
+  /** The leaves that may have the data. */
+  #leaves(): string[] {
+    const { alive, servers, vectors } = this.store.replica;
+    return alive.filter((one) => !servers.includes(one) && !vectors.isWithout(one) && !this.#empty.has(one));
+  }
+
+  /** The servers that may keep the store. */
+  #servers(): string[] {
+    return this.peers.replicas().filter((one) => !this.store.replica.vectors.isWithout(one));
   }
 }

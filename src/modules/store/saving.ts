@@ -4,21 +4,32 @@ import { DELAY_MS_MAX } from '../../base/clock.js';
 import { sleep } from '../../base/deadline.js';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { isLeaf } from '../../cluster/module-host.js';
+import { markApplied } from '../../messages/request-error.js';
 import { logsOf } from '../backend-logs.js';
-import { COPIES_MAX, Copies, type Copy } from './copies.js';
+import { Copies } from './copies.js';
 import type { DurableLog } from './durable.js';
-import type { EntryData } from './entry.js';
-import type { Input } from './machine.js';
-import { encodeStored } from './messages.js';
-import type { StoreOwner } from './persistence.js';
-import { combined, type StoredChange, type StorePersistence } from './persistence.js';
+import { type EntryData, idOf } from './entry.js';
+import type { Effect, Input } from './machine.js';
+import { encodeStored, storedEntry } from './messages.js';
+import { CONFIRMED_AT } from './own-writers.js';
+import {
+  combined,
+  isWhole,
+  type StoredCell,
+  type StoredChange,
+  type StoreOwner,
+  type StorePersistence,
+} from './persistence.js';
+import { isOnlyForHolders } from './replaced.js';
+import { markOf, memberOf } from './seen.js';
 import type { ShellContext } from './shell-context.js';
-import { WriteBehind } from './write-behind.js';
+import { type Place, WriteBehind } from './write-behind.js';
 
 /** How long a paused leaf waits for its storage to be read again. Source: guess, far above a usual read. */
 const REREAD_MS = 10_000;
 
-type Place = Omit<StorePersistence, 'open'>;
+/** The mark with the id `LOADING`. Restoring it changes nothing. */
+const LOADING_MARK = markOf('', '0'.repeat(16), 0);
 
 /** The place is set at most once, while the store is opening. */
 export class Saving {
@@ -26,81 +37,119 @@ export class Saving {
   writeBehind: WriteBehind | undefined;
   /** Only a durable store has one. */
   log: DurableLog | undefined;
-  /** Only a leaf with a storage has them. */
+  /** Only a leaf's storage has them, and one that tabs share. */
   copies: Copies | undefined;
-  #place: Place | undefined;
-  /** One for each copy that this store has had, because a copy's last changes may still wait. */
-  readonly #writers = new Map<Copy | undefined, WriteBehind>();
+  #place: Pick<StorePersistence, 'close'> | undefined;
+  /** The storage may have {@link LOADING_MARK}. */
+  #isLoading = false;
   /** A pause lasts until then, because another page may have re-dated the drafts already. */
   #rereadsUntilMs = Number.NEGATIVE_INFINITY;
 
   constructor(private readonly store: ShellContext) {}
 
   attachLog(log: DurableLog): void {
-    this.log = log;
-    this.#place = log;
-    this.#startSaving();
+    this.log = this.#place = log;
+    this.#startSaving(log);
   }
 
-  /** Opens a persistence, restores what it has kept, and saves to it from now on. */
-  async open(persistence: StorePersistence, snapshot: () => StoredChange): Promise<void> {
-    const copies = isLeaf(this.store.cluster) ? new Copies(persistence, snapshot) : undefined;
-    this.copies = copies;
-    const kept = await persistence.open(() => copies?.snapshot() ?? snapshot(), this.#owner());
+  /** Opens a persistence. Unless it has {@link copies}, restores what it has kept, and saves to it from now on. */
+  async open(persistence: StorePersistence): Promise<void> {
+    const { cluster, host, life } = this.store;
+    if (isLeaf(cluster) || persistence.prepare) {
+      this.copies = new Copies(persistence, {
+        snapshot: () => this.snapshot(),
+        // Such a tab cannot save that it has dropped stale entries, so it must not make them look newly confirmed.
+        marksOf: (cells) => cellsOf(this.#marksOf(cells).filter((mark) => memberOf(mark) !== CONFIRMED_AT)),
+        unique: () => `${this.store.replica.vectors.writer}.${this.store.nextRef()}`,
+        warn: (text) => host.log('warn', text),
+      });
+    }
+    const { copies } = this;
+    const kept = [...(await persistence.open(() => (copies ?? this).snapshot(), this.#owner()))];
     this.#place = persistence;
-    const changes = copies ? [copies.load(combined(kept))] : kept;
-    this.#startSaving();
-    for (const change of changes) this.load(change);
+    const all = combined(kept);
+    this.#startSaving({
+      save: (change, own) => (copies ? copies.save(change, own) : persistence.save(change)),
+      eraseObsolete: async () => persistence.eraseObsolete?.(),
+    });
+    const opened = () => this.#isLoading && this.save([], [LOADING_MARK]);
+    life.data.then(opened, () => {});
+    if (copies) return void copies.read(all, true);
+    const effects = kept.flatMap((change) => this.load(change));
+    if (isWhole(all.put)) life.gotData();
+    else this.#isLoading = all.put.size > 0;
+    // A sole replica collects garbage while it loads, and its storage never compacts.
+    if (persistence.soleWriter)
+      for (const one of effects) if (one.type === 'save' && one.drop.length > 0) this.save(one.put, one.drop);
   }
 
   /** Restores saved data in a replica that has no watchers yet. @throws GossipError `ERR_INVALID_DATA` */
-  load(change: StoredChange): void {
-    this.store.replica.handle(restoreInput(change), this.store.nowMs(), this.store.unixMs());
+  load(change: StoredChange): Effect[] {
+    return this.store.replica.handle(restoreInput(change), this.store.nowMs(), this.store.unixMs());
   }
 
-  /**
-   * A gateway has admitted the leaf, so its storage continues with this user's copy.
-   * @param replace - gives the store a new replica with this data.
-   */
-  admitted(user: string | null, replace: (data: StoredChange) => void): void {
-    const { copies, store } = this;
-    if (!copies || copies.current.user === user) return;
-    if (copies.current.user === null && user !== null) {
-      const earlier = copies.adopt(user);
-      if (earlier) store.driver.dispatch(restoreInput(earlier));
-    } else {
-      const { data, hasDeleted } = copies.switchTo(user);
-      if (hasDeleted)
-        store.host.log(
-          'warn',
-          `its storage has copies for ${COPIES_MAX} users, so the oldest was deleted, with any unsent writes`,
-        );
-      this.#startSaving();
-      replace(data);
-    }
-    // Any save records the user.
-    this.writeBehind?.save(store.replica.seen.marks(true), [], store.replica.table.floor);
+  /** Continues with this user's copy. @throws as {@link load} */
+  select(user: string | null, isAdmitted: boolean): void {
+    if (this.copies) this.#merge(this.copies.select(user, isAdmitted));
   }
 
-  /** The changes that are not saved yet. */
-  get unsaved(): number {
-    return [...this.#writers.values()].reduce((sum, { unsaved }) => sum + unsaved, 0);
+  /** Gives the replica a part of {@link copies}. The next save puts that in its place. */
+  #merge(data: StoredChange & { isWhole: boolean }): void {
+    const { driver, life, replica } = this.store;
+    const { writtenThrough } = replica;
+    if (!life.hasOpened) this.load(data);
+    else driver.dispatch(restoreInput(data));
+    // A closed tab's writes are sent at once.
+    if (life.hasOpened && replica.writtenThrough !== writtenThrough) driver.dispatch({ type: 'missed' });
+    if (data.isWhole) life.gotData();
+    // The first mark is there so that there is something to save.
+    this.save([...replica.seen.marks(true).slice(0, 1), ...this.#marksOf(data.put.values())], []);
+  }
+
+  #marksOf(cells?: Iterable<StoredCell>): EntryData[] {
+    const { ownWriters, leafClock } = this.store.replica;
+    const writers = cells && new Set(Array.from(cells, (cell) => cell[3]));
+    return [...ownWriters.marks(), ...(leafClock?.marks() ?? [])].filter(({ writer }) => writers?.has(writer) ?? true);
+  }
+
+  /** Saves changes in a persistence. */
+  save(put: readonly EntryData[], drop: readonly EntryData[], floor = this.store.replica.table.floor): void {
+    if (this.log) return;
+    const { hasData } = this.store.life;
+    this.#isLoading ||= !hasData;
+    this.writeBehind?.save(hasData ? put : [...put, LOADING_MARK], drop, floor);
+  }
+
+  /** All data, for the persistence or for a backup. */
+  snapshot(isBackup = false): StoredChange {
+    const { replica } = this.store;
+    const { table, seen } = replica;
+    const entries = [...table.all()].filter((entry) => !(isBackup && isOnlyForHolders(entry, replica)));
+    const marks = [...seen.marks(true), ...this.#marksOf(), ...(this.store.life.hasData ? [] : [LOADING_MARK])];
+    return { put: cellsOf([...entries, ...marks]), drop: [], floor: table.floor };
+  }
+
+  /** Why saves fail. */
+  get problem(): string | undefined {
+    return this.log ? this.log.problem : this.writeBehind?.problem;
   }
 
   /** Tries once more to save the remaining changes, and closes the place. */
   async close(): Promise<void> {
-    await Promise.all(Array.from(this.#writers.values(), (writer) => writer.finish()));
+    await this.writeBehind?.finish();
     await this.#place?.close();
   }
 
   /** The callbacks for a persistence. */
   #owner(): StoreOwner {
-    const merge = (change: StoredChange) => void this.store.driver.dispatch(restoreInput(change));
     return {
       warn: (text) => this.store.host.log('warn', text),
-      found: (change) => {
-        if (this.copies) this.copies.found(change, this.store.cluster.self.via !== undefined, merge);
-        else merge(change);
+      found: (change, isAll = false) => {
+        const { copies } = this;
+        if (!copies) return void this.store.driver.dispatch(restoreInput(change));
+        copies.isBehind ||= isAll && this.store.life.isClosing;
+        if (this.store.life.isClosing || !copies.read(change, isAll)) return;
+        if (copies.user !== undefined) this.#merge(copies.take());
       },
       rereading: (done) => {
         this.#rereadsUntilMs = this.store.nowMs() + REREAD_MS;
@@ -116,16 +165,11 @@ export class Saving {
     return nowMs < this.#rereadsUntilMs;
   }
 
-  #startSaving(): void {
+  #startSaving(place: Place): void {
     const { cluster, host, options } = this.store;
-    const { copies } = this;
-    const place = this.#place as Place;
-    const copy = copies?.current;
     const failed = (error: unknown) =>
       cluster.logger.error(`store "${options.name}" could not be saved, and will try again: ${errorMessage(error)}`);
-    this.writeBehind =
-      this.#writers.get(copy) ?? new WriteBehind(copy ? copies.placeOf(copy) : place, host.clock.schedule, failed);
-    this.#writers.set(copy, this.writeBehind);
+    this.writeBehind = new WriteBehind(place, host.clock.schedule, failed);
   }
 
   async eraseRegularly(): Promise<void> {
@@ -148,12 +192,15 @@ export class Saving {
   async saved(untilMs: number): Promise<void> {
     const timeoutMs = Math.min(Math.max(0, untilMs - this.store.nowMs()), DELAY_MS_MAX);
     if (!this.writeBehind || (await this.writeBehind.saved(timeoutMs))) return;
-    const cause = this.log?.problem ?? logsOf(this.store.cluster)?.problem;
-    const why = this.log
-      ? `the backend did not save the write in time; it is applied, and will be saved later${cause ? `; ${cause}` : ''}`
-      : 'this member did not save the write in time; it is applied, and will be saved later';
-    throw new GossipError('ERR_TIMEOUT', why);
+    const cause = this.problem ?? (this.log && logsOf(this.store.cluster)?.problem);
+    const late = `${this.log ? 'the backend' : 'this member'} did not save the write in time`;
+    const why = `${late}; it is applied, and will be saved later${cause ? `; ${cause}` : ''}`;
+    throw markApplied(new GossipError('ERR_TIMEOUT', why));
   }
+}
+
+function cellsOf(entries: readonly EntryData[]): Map<string, StoredCell> {
+  return new Map(entries.map((entry) => [idOf(entry), storedEntry(entry)]));
 }
 
 function restoreInput({ put, drop, floor }: StoredChange): Input {

@@ -19,20 +19,20 @@ const ANYBODY = '0'.repeat(16);
  */
 const PLACE = { kind: 'set' as Kind, key: '', field: '' };
 const REST = { removed: true, expiresAtMs: 0, value: undefined };
-/** Precedes the id of a member that has kept the store on this disk. */
+/** Precedes the text of a mark that names a leaf's own writer. Up to 0.10.0, that could be a member's id. */
 const MEMBER = 'm';
 
-/** Whether an entry is an internal mark, which records what was seen or which member had the disk. */
+/** Whether an entry is an internal mark, which records what was seen or which writes are a leaf's own. */
 export function isMark({ kind, key, field }: Pick<EntryData, 'kind' | 'key' | 'field'>): boolean {
   return kind === PLACE.kind && key === '' && (field === '' || field.startsWith(MEMBER));
 }
 
-/** An entry that saves which member has the disk. */
+/** An entry that saves a note on a leaf's own writer. */
 export function markOf(member: string, writer: string, time: number): EntryData {
   return { ...PLACE, field: `${MEMBER}${member}`, writer, time, ...REST };
 }
 
-/** The member that such an entry names. Empty: the entry saves what was seen. */
+/** The note of such an entry. Empty: the entry saves what was seen. */
 export function memberOf({ field }: EntryData): string {
   return field.slice(MEMBER.length);
 }
@@ -56,6 +56,14 @@ export class Seen {
     return this.#root;
   }
 
+  /** The oldest time in a full table, or else 0. A writer whose last write is older has been forgotten. */
+  get horizon(): number {
+    if (this.#through.size < WRITERS_MAX) return 0;
+    let oldest = Number.POSITIVE_INFINITY;
+    for (const [writer, time] of this.#through) if (writer !== ANYBODY) oldest = Math.min(oldest, time);
+    return oldest;
+  }
+
   /** Whether a write has been seen. */
   covers(writer: string, time: number): boolean {
     return time <= Math.max(this.through(writer), this.through(ANYBODY));
@@ -67,15 +75,7 @@ export class Seen {
 
   /** Every write of a writer up to a time has been seen. Without a writer: every write of all writers. */
   raise(time: number, writer = ANYBODY): void {
-    if (time <= this.through(writer)) return;
-    this.#through.set(writer, time);
-    this.#root = undefined;
-    this.#unsaved.add(writer);
-    if (this.#through.size <= WRITERS_MAX) return;
-    let oldest = writer;
-    for (const [one, last] of this.#through) if (last < this.through(oldest) && one !== ANYBODY) oldest = one;
-    this.#through.delete(oldest);
-    this.#unsaved.delete(oldest);
+    if (time > this.through(writer)) this.merge([[writer, time]]);
   }
 
   /** Like {@link raise}, but the time may fall, because the writer's entries were re-dated. */
@@ -86,7 +86,20 @@ export class Seen {
 
   /** Takes over what another replica has seen. Call it when this one has all of its entries. */
   merge(theirs: Iterable<readonly [string, number]>): void {
-    for (const [writer, time] of theirs) this.raise(time, writer);
+    for (const [writer, time] of theirs) {
+      if (time <= this.through(writer)) continue;
+      this.#through.set(writer, time);
+      this.#root = undefined;
+      this.#unsaved.add(writer);
+    }
+    const excess = this.#through.size - WRITERS_MAX;
+    if (excess <= 0) return;
+    const all = [...this.#through].filter(([writer]) => writer !== ANYBODY);
+    const oldest = excess > 1 ? all.sort((a, b) => a[1] - b[1]) : [all.reduce((a, b) => (b[1] < a[1] ? b : a))];
+    for (const [writer] of oldest.slice(0, excess)) {
+      this.#through.delete(writer);
+      this.#unsaved.delete(writer);
+    }
   }
 
   [Symbol.iterator](): Iterator<[string, number]> {

@@ -2,7 +2,7 @@
 
 import type { Driver } from '../../base/drive.js';
 import type { ModuleHost } from '../../cluster/module-host.js';
-import type { Cluster } from '../../index.js';
+import type { Cluster, GossipError } from '../../index.js';
 import type { CounterOf, GaugeOf } from '../metrics.js';
 import type { LifeCycle } from './life-cycle.js';
 import type { Effect, Input } from './machine.js';
@@ -17,7 +17,9 @@ export interface ShellContext {
   /** A leaf's store may replace it, so do not keep it. */
   readonly replica: Replica;
   readonly driver: Driver<Input, Effect>;
-  readonly life: Pick<LifeCycle, 'hasOpened' | 'isClosing' | 'signal'>;
+  readonly life: Pick<LifeCycle, 'hasOpened' | 'isClosing' | 'signal' | 'hasData' | 'data' | 'gotData'>;
+  /** The store cannot get the cluster's data. Rejects the calls that wait for it. */
+  refuse(error: GossipError): void;
   /** Monotonic milliseconds. */
   nowMs(): number;
   /** The wall clock, which a leaf corrects. */

@@ -2,16 +2,21 @@
  * Write-behind: hands changes to a store's persistence. There is one save at a time, and the next one takes all changes
  * that came meanwhile.
  */
-import { GossipError } from '../../base/errors.js';
+import { errorMessage, GossipError } from '../../base/errors.js';
 import type { EntryData } from './entry.js';
 import { idOf } from './entry.js';
 import { storedEntry } from './messages.js';
-import type { StoredCell, StorePersistence } from './persistence.js';
+import type { StoredCell, StoredChange, StorePersistence } from './persistence.js';
 
 /** The pause after a save that has failed. Source: guess; a full disk stays full for a while. */
 const AGAIN_MS = 1000;
 /** The memory of a waiting deletion beside its id. Source: measured in Node. */
 const DROP_BYTES = 80;
+
+export interface Place extends Pick<StorePersistence, 'eraseObsolete'> {
+  /** @param own - the ids of the entries that the application has written. */
+  save(change: StoredChange, own: ReadonlySet<string>): Promise<void>;
+}
 
 /** A caller that waits for a save. */
 interface Waiter {
@@ -33,15 +38,19 @@ export class WriteBehind {
   /** Cancels the retry delay. */
   #again = () => {};
   #closing = false;
-  #isFailing = false;
   #isEraseDue = false;
   /** The memory of the deletions that are not saved yet. Unlike other changes, the table does not bound them. */
   dropBytes = 0;
+  /** The ids of the entries that the application has written, and that no save has taken yet. */
+  own = new Set<string>();
+  #ownUnderWay: ReadonlySet<string> = new Set();
+  /** Why the latest save has failed. */
+  problem: string | undefined;
   saves = 0;
   failed = 0;
 
   constructor(
-    private readonly place: Pick<StorePersistence, 'save' | 'eraseObsolete'>,
+    private readonly place: Place,
     private readonly later: (delayMs: number, run: () => void) => () => void,
     /** Called for the first of several failures in a row. */
     private readonly onFailure: (error: unknown) => void = () => {},
@@ -50,6 +59,16 @@ export class WriteBehind {
   /** Changes that are not saved yet. */
   get unsaved(): number {
     return this.#put.size + this.#drop.size + this.#underWay;
+  }
+
+  /** The ids of the application's entries that are not saved yet. */
+  get unsavedOwn(): string[] {
+    return [...this.own, ...this.#ownUnderWay].filter((id) => this.has(id));
+  }
+
+  /** The ids of all entries that are not saved yet. */
+  get unsavedIds(): string[] {
+    return [...new Set([...this.#put.keys(), ...(this.#putUnderWay?.keys() ?? [])])];
   }
 
   /** The callers of {@link saved} that wait. */
@@ -100,7 +119,7 @@ export class WriteBehind {
    * @returns false if `timeoutMs` passed first.
    * @throws GossipError `ERR_CLOSED`: the store was closed before.
    */
-  async saved(timeoutMs?: number): Promise<boolean> {
+  async saved(timeoutMs: number): Promise<boolean> {
     if (!this.#running) {
       if (this.unsaved > 0) throw unsafe();
       return true;
@@ -110,7 +129,6 @@ export class WriteBehind {
       const waiter = { resolve: () => resolve(true), reject };
       this.#waiting.add(waiter);
       if (this.#put.size + this.#drop.size === 0) this.#covered.add(waiter);
-      if (timeoutMs === undefined) return;
       cancel = this.later(timeoutMs, () => {
         this.#waiting.delete(waiter);
         this.#covered.delete(waiter);
@@ -125,7 +143,9 @@ export class WriteBehind {
     while (this.unsaved > 0 || this.#isEraseDue) {
       if (this.#isEraseDue) await this.#erase();
       if (this.unsaved === 0) continue;
-      const [put, drop, dropBytes] = [this.#put, this.#drop, this.dropBytes];
+      const [put, drop, own, dropBytes] = [this.#put, this.#drop, this.own, this.dropBytes];
+      this.own = new Set();
+      this.#ownUnderWay = own;
       this.#covered = new Set(this.#waiting);
       this.#put = new Map();
       this.#drop = new Set();
@@ -133,19 +153,21 @@ export class WriteBehind {
       this.#underWay = put.size + drop.size;
       try {
         try {
-          await this.place.save({ put, drop: [...drop], floor: this.#floor });
+          await this.place.save({ put, drop: [...drop], floor: this.#floor }, own);
         } finally {
           this.#underWay = 0;
           this.#putUnderWay = undefined;
+          this.#ownUnderWay = new Set();
         }
         this.saves++;
-        this.#isFailing = false;
+        this.problem = undefined;
         this.dropBytes -= dropBytes;
         for (const waiter of this.#covered) if (this.#waiting.delete(waiter)) waiter.resolve();
       } catch (error) {
         this.failed++;
-        if (!this.#isFailing) this.onFailure(error);
-        this.#isFailing = true;
+        if (!this.problem) this.onFailure(error);
+        this.problem = `it cannot be saved: ${errorMessage(error)}`;
+        for (const id of own) this.own.add(id);
         // A change that came meanwhile is newer.
         for (const [id, entry] of put) if (!this.#put.has(id) && !this.#drop.has(id)) this.#put.set(id, entry);
         for (const id of drop) if (!this.#put.has(id)) this.#drop.add(id);

@@ -13,7 +13,7 @@ const CHUNK_BYTES = 8;
 /** Above this, reads that a new chunk wakes get an empty page. Their repetitions pass the limits of the gateway. */
 const WOKEN_BYTES_MAX = 1024 * 1024;
 /** A read that finds no chunk gets an empty page after this time. A browser's former connection waits for that. */
-const WAIT_MS = 2000;
+const EMPTY_PAGE_MS = 2000;
 
 /** What a run needs of its producer. */
 export interface RunOwner {
@@ -115,7 +115,7 @@ export class Run {
 
   /** Responds to the reads that have waited long enough. */
   tick(nowMs: number): void {
-    if (this.#waiters.length > 0) this.#serve(nowMs - WAIT_MS);
+    if (this.#waiters.length > 0) this.#serve(nowMs - EMPTY_PAGE_MS);
   }
 
   get #isAhead(): boolean {

@@ -3,9 +3,11 @@
  * handler or a large message in one lane does not delay the others.
  */
 import type { Limits } from '../../base/limits.js';
-import { isForApplication, isModuleType, TYPES } from '../../messages/message-types.js';
+import { GO_VOTE, isForApplication, isModuleType, TYPES } from '../../messages/message-types.js';
 
 export const APPLICATION_LANE = 0;
+/** The lane of Go's votes. 0.10.0 accepts only the lanes of module types, and no module uses this one. */
+const GO_VOTE_LANE = 94;
 /** Added to a lane's number for the responses to its requests. */
 const RESPONSES = 128;
 /** The lane of responses to the application's requests. */
@@ -27,6 +29,7 @@ export const HEAD_BYTES = 20;
 export function laneOf(messageType: number): number {
   // The two forms of a hub's frames keep one order.
   if (messageType === TYPES.channelBytes.type) return TYPES.channelFrame.type;
+  if (messageType === GO_VOTE) return GO_VOTE_LANE;
   return isModuleType(messageType) ? messageType : APPLICATION_LANE;
 }
 

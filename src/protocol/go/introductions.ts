@@ -209,6 +209,8 @@ export class Introductions {
 
 /** A peer with another key or codec closes the connection, or sends a response that cannot be read. */
 function hintFor(error: GossipError): string {
+  // The header was decrypted and decoded before the payload was decompressed.
+  if (error.code === 'ERR_COMPRESSED') return '; check that both sides use the same compressor';
   const isNotReached = isRefused(error) || error.code === 'ERR_RESOLVE' || error.code === 'ERR_ADDRESS';
   return isNotReached ? '' : '; check that both sides use the same encryption key (the cipher option) and codec';
 }

@@ -10,7 +10,7 @@
 import { GossipError } from '../../base/errors.js';
 import type { MemberId } from '../../base/member-id.js';
 import { estimateBytes } from '../../base/metadata.js';
-import { isNativeOnly } from '../../messages/message-types.js';
+import { isInternalType, isNativeOnly, LEAF_GO_PING } from '../../messages/message-types.js';
 import type { AddressedPacket, BroadcastMessage } from '../../wire/packet.js';
 import { V1_TYPE, type V1Message, type V1Packet } from '../../wire/v1/packet.js';
 import { v1Part } from '../addresses.js';
@@ -26,6 +26,12 @@ import { V1Peers } from './peers.js';
 import { Presence } from './presence.js';
 import { Relay } from './relay.js';
 import { Sender } from './sender.js';
+
+/**
+ * The share of `connectionsMax` for Go peers' requests to the application. Each holds a connection, and pings and votes
+ * need some too. Source: guess, below the three quarters that a transport accepts.
+ */
+const REQUESTS_SHARE = 2 / 3;
 
 /** How long we wait for a Go peer's response to a leaf: the default request timeout. The leaf has its own deadline. */
 const PASSED_TIMEOUT_MS = 10_000;
@@ -51,6 +57,8 @@ class V1Rules implements GoRules, Rules {
   readonly exchanges: Exchanges;
   readonly presence: Presence;
   readonly #leafRequests: LeafRequests;
+  /** Go peers' requests that the application is handling. */
+  #openRequests = 0;
   readonly #introductions: Introductions;
   readonly #relay: Relay;
   /** Go peers do not announce their compressor. This has the incarnation in which each last used ours. */
@@ -186,11 +194,19 @@ class V1Rules implements GoRules, Rules {
       return;
     }
     const { senderId, messageId, type: messageType } = packet;
+    const counted = isInternalType(messageType) ? 0 : 1;
+    if (counted && this.#openRequests >= context.limits.connectionsMax * REQUESTS_SHARE) {
+      context.drop('incomingRequestsOverLimit', `${senderId}: Go peers may use two thirds of limits.connectionsMax`);
+      exchanges.refuse(source, packet);
+      return;
+    }
     const taken = context.requests.receiveRequest(senderId, messageId, { messageType, payload }, (status, response) => {
+      this.#openRequests -= counted;
       if (status === 'ok') exchanges.respond(source, packet, { kind: 'data', payload: response });
       else exchanges.refuse(source, packet);
     });
-    if (!taken) exchanges.refuse(source, packet);
+    if (taken) this.#openRequests += counted;
+    else exchanges.refuse(source, packet);
   }
 
   #onData(packet: V1Packet, payload: Uint8Array, source: PacketSource): void {
@@ -271,7 +287,8 @@ class V1Rules implements GoRules, Rules {
     const leaf = this.context.members.get(from);
     if (!leaf) return;
     this.presence.whenKnown(leaf, row, passed.payload.length, () => {
-      const packet = this.#dataPacket(row, passed, from);
+      const isPing = type === 'request' && passed.messageType === LEAF_GO_PING;
+      const packet = this.#dataPacket(row, isPing ? { ...passed, messageType: V1_TYPE.ping } : passed, from);
       if (type === 'message') this.sender.send([row], packet, true);
       else this.#request(row, packet, PASSED_TIMEOUT_MS, responded);
     });

@@ -16,7 +16,7 @@ import type { Context, MemberLookup } from '../context.js';
 import type { Arrivals } from './arrivals.js';
 import type { IdConflicts } from './id-conflicts.js';
 import type { Members } from './members.js';
-import { isTooOld, type MemberRow, otherCluster, toRecord } from './row.js';
+import { isNativeServer, isTooOld, type MemberRow, otherCluster, toRecord } from './row.js';
 
 /**
  * Called once. On success, `who` is the member at the address (possibly this one), or `undefined` for a Go peer.
@@ -375,7 +375,10 @@ export class Contacts {
     }
     if (record.otherCodec) return [codecMismatch(record.otherCodec, this.context.config.codec?.name ?? '')];
     if (isUnread(record)) return [UNREADABLE_METADATA];
-    if (!this.context.members.hasRoom) return ['the cluster is full (limits.membersMax)'];
+    // Another seed may have passed the joiner on already.
+    const { members } = this.context;
+    if (!isNativeServer(members.get(from)) && !members.hasRoom('server'))
+      return ['the cluster is full (limits.membersMax)'];
     return [this.context.config.refuseVersion(record.applicationVersion)];
   }
 

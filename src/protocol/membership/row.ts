@@ -34,7 +34,14 @@ export function isNativeServer(row: Pick<MemberRecord, 'dialect' | 'via'> | unde
   return row?.dialect === 'native' && !row.via;
 }
 
-/** Whether a full member runs a release before 0.9.0. Any member whose limits leave no room for its revision shows 2. */
+/** The two kinds that count separately against `limits.membersMax`. Go peers are servers. */
+export type MemberKind = 'server' | 'leaf';
+
+export function kindOf({ via }: Pick<MemberRecord, 'via'>): MemberKind {
+  return via ? 'leaf' : 'server';
+}
+
+/** Whether a full member runs an unsupported release. Any member whose limits leave no room for its revision shows 2. */
 export function isTooOld({ revision = 0 }: Pick<MemberRecord, 'revision'>): boolean {
   return revision < OLDEST_REVISION && revision !== 2;
 }

@@ -5,6 +5,7 @@
  * @source SWIM §4.1 (piggyback, λ log n), §4.1 last paragraph (least sent first); memberlist's gossip interval.
  */
 
+import { rowsMax } from '../../base/limits.js';
 import type { MemberId } from '../../base/member-id.js';
 import { lowerBound } from '../../base/sorted.js';
 import type { MemberUpdate, MetadataChange } from '../../wire/packet.js';
@@ -134,7 +135,7 @@ export class UpdateQueue {
   #compact(): void {
     const { limits, members } = this.context;
     // A member has up to three updates: record, state and change.
-    if (this.size > 3 * limits.membersMax) {
+    if (this.size > 3 * rowsMax(limits)) {
       for (const key of this.#waiting.keys()) if (!members.get(key.slice(1))) this.#waiting.delete(key);
     }
     this.#bySent = this.#bySent.map((pieces) => pieces.filter((item) => this.#waiting.get(item.key) === item));

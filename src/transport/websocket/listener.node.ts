@@ -7,6 +7,7 @@ import type { RequestListener, Server } from 'node:http';
 import type { Server as TlsServer } from 'node:https';
 import { errorMessage, GossipError } from '../../base/errors.js';
 import { readOptions } from '../../base/read-options.js';
+import { checkRuntimeVersion } from '../../base/runtime-version.js';
 import { formatHostPort } from '../address.js';
 import { schemeOf } from '../http/scheme.node.js';
 import { HTTP_SERVER_KINDS, type HttpServerOptions, type OpenHttpServer, openHttpServer } from '../http/server.node.js';
@@ -15,6 +16,7 @@ import type { ListenContext } from '../transport.js';
 import { readPath } from '../url-address.js';
 import type { WebSocketListening } from './base-transport.js';
 import { addRoute } from './routes.node.js';
+import { createSharedUpgrader } from './shared-server.node.js';
 import { createUpgrader, pathOf, UPGRADE_DROPPED } from './upgrader.node.js';
 import type { WebSocketListenContext, WebSocketListenFunction } from './websocket.js';
 
@@ -27,7 +29,8 @@ export type WebSocketListenerOptions = {
   | {
       /**
        * An HTTP server whose `listen()` has been called. Upgrade requests for other paths are left to its
-       * other `upgrade` listeners, and get a 404 response if none responds within 10 s.
+       * other `upgrade` listeners, and get a 404 response if none responds within 10 s. When it stops listening, a
+       * gateway moves its browsers away.
        *
        * If two gateways or two transports use the same path, as after a hot reload, the newer one
        * gets all new connections and logs a warning.
@@ -46,7 +49,7 @@ interface ListenerOptions extends HttpServerOptions {
  * Creates the `listen` option of `webSocketTransport` or `createGateway`.
  * @throws {GossipError} `ERR_OPTION` or `ERR_ADDRESS` for an invalid option. Starting fails with
  *   `ERR_ADDRESS_IN_USE` if the port is taken, or if a transport and a gateway use the same path
- *   of one server.
+ *   of one server. It fails with `ERR_OPTION` on an unsupported runtime.
  * @example
  * ```ts
  * import { webSocketTransport } from 'isogossip/transport/websocket';
@@ -71,6 +74,7 @@ async function listenOnPort(
   path: string,
   context: WebSocketListenContext,
 ): Promise<WebSocketListening> {
+  checkRuntimeVersion();
   const server = await open(reportingUrls(context, path), upgradeRequired(context));
   const upgrader = createUpgrader(context, server.origin, path);
   server.onUpgrade((request, stream, head) => {
@@ -102,7 +106,7 @@ async function listenOnServer(
   const host = advertised ? address.address : dialableHost(address.address, false);
   const scheme = schemeOf(server);
   const originAt = (host: string) => `${scheme}://${formatHostPort(host, address.port)}`;
-  const upgrader = createUpgrader(context, originAt(host), path);
+  const upgrader = createSharedUpgrader(server, context, originAt(host), path);
   const removeRoute = addRoute(server, upgrader, (message) => context.warn?.(message));
   const unfollow = followAddress(address.address, false, host, moved && ((now) => moved(originAt(now))));
   return {

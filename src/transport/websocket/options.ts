@@ -24,6 +24,12 @@ export interface WebSocketListenContext extends ListenContext {
   protocol?(offered: readonly string[]): string | undefined;
   /** @internal While it returns `true`, handshakes get status 503, so that a load balancer can try another server. */
   isClosing?(): boolean;
+  /**
+   * @internal The application's HTTP server has stopped listening, and waits for its connections.
+   * @param hasAll - whether no other server serves this path, so that a gateway can hand all its browsers over.
+   * @returns whether to end those that are left. Otherwise it is asked again, unless a shutdown ends them.
+   */
+  evacuate?(hasAll: () => boolean): Promise<boolean>;
   /** Logs a warning. */
   warn?(message: string): void;
   /** Takes over an accepted socket. */

@@ -1,5 +1,5 @@
 /**
- * Tracks the bytes in flight for sockets that do not report their queue (workerd's have no `bufferedAmount`). Both
+ * Tracks the bytes in flight for sockets that do not report their queue (they have no `bufferedAmount`). Both
  * sides count the bytes of every message after the hello. If one side requests it, the other periodically reports its
  * count in a text message.
  */

@@ -32,7 +32,6 @@ export const attachRecord: Field<MemberRecord> = {
       if (namedCodec(unread) === undefined) throw error;
     });
     const otherCodec = namedCodec(record);
-    const revision = record.address.startsWith('codec ') ? 2 : undefined;
-    return { ...record, address: '', revision, ...(otherCodec !== undefined && { otherCodec }) };
+    return { ...record, address: '', revision: 2, ...(otherCodec !== undefined && { otherCodec }) };
   },
 };

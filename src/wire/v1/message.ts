@@ -1,8 +1,10 @@
 /**
  * Converts the payloads of v1 packets between message objects and the maps, with short keys, that the codec encodes.
  */
+
 import { GossipError } from '../../base/errors.js';
 import type { Limits } from '../../base/limits.js';
+import { rowsMax } from '../../base/limits.js';
 import { decodeValue, encodeValue, ownBytesMax, type WireEnv } from '../env.js';
 import { LIST_BYTES_MAX } from '../packet.js';
 import {
@@ -100,6 +102,9 @@ function tagsValue(tags: readonly string[]): readonly string[] | undefined {
   return tags.length === 0 ? undefined : tags;
 }
 
+/** Since v0.32, each entry of a push/pull has its member's metadata. Source: CalcPayloadSize of the Go library. */
+const PUSH_PULL_ENTRIES_MAX = 16;
+
 /** The longest payload of a packet of `type`. */
 export function payloadBytesMax(type: number, replyTo: number | undefined, limits: Limits): number {
   const own = ownBytesMax(limits);
@@ -108,7 +113,7 @@ export function payloadBytesMax(type: number, replyTo: number | undefined, limit
     case V1_TYPE.join:
       return type === V1_TYPE.reply ? own + LIST_BYTES_MAX : own;
     case V1_TYPE.pushPull:
-      return LIST_BYTES_MAX;
+      return LIST_BYTES_MAX + PUSH_PULL_ENTRIES_MAX * limits.metadataBytesMax;
     case V1_TYPE.metadata:
     case V1_TYPE.ping:
       return own;
@@ -179,7 +184,7 @@ function readJoinReply(fields: Fields, payloadBytes: number, env: WireEnv): V1Me
     address: readAddress(fields, env.limits),
     tags: readTags(fields, env.limits),
     ...readOwn(fields, payloadBytes, env),
-    nodes: readMaps(fields.nodes, 'nodes', env.limits.membersMax, (node) => ({
+    nodes: readMaps(fields.nodes, 'nodes', rowsMax(env.limits), (node) => ({
       id: readId(node, 'id', env),
       address: readAddress(node, env.limits),
       tags: readTags(node, env.limits),
@@ -190,7 +195,7 @@ function readJoinReply(fields: Fields, payloadBytes: number, env: WireEnv): V1Me
 }
 
 function readPushPull(payload: Uint8Array, env: WireEnv): V1Message {
-  const entries = readMaps(decodeValue(payload, env), 'entries', env.limits.membersMax, (entry) => ({
+  const entries = readMaps(decodeValue(payload, env), 'entries', rowsMax(env.limits), (entry) => ({
     id: readId(entry, 'id', env),
     address: readAddress(entry, env.limits),
     state: readState(entry, 's'),

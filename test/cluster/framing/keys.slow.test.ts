@@ -122,6 +122,22 @@ test('key usage excludes leaves and dead members', async () => {
   expect(lines.lines).toHaveLength(1);
 });
 
+test.each([
+  [{ sealed: 2 ** 38 - 1, blocks: 2 ** 46 - 1 }, 'native', undefined],
+  [{ sealed: 2 ** 38 }, 'native', `${2 ** 39} packets, and aes-gcm is safe for ${2 ** 40}`],
+  [{ sealed: 2 ** 32, blocks: 2 ** 46 }, 'native', `${2 ** 47} blocks, and aes-gcm is safe for ${2 ** 48}`],
+  [{ sealed: 2 ** 30 - 1 }, 'v1', undefined],
+  [{ sealed: 2 ** 30 }, 'v1', `${2 ** 31} packets, and aes-gcm is safe for ${2 ** 32}`],
+])('AES-GCM is judged at %j beside a %s member', async (keyring, dialect, warning) => {
+  const [clock, logger] = [new VirtualClock(), recorder()];
+  const rows = [{ state: 'alive' }, { state: 'alive', dialect }];
+  const options = { clock, cipher: { ...aesGcmNode([key(1)]), keyring } };
+  const shell = { core: { members: { all: () => rows.values() } }, options };
+  watchKey({ logger, closed: new AbortController().signal, shell } as unknown as Cluster);
+  await clock.advance(600_000);
+  expect(logger.lines).toEqual(warning ? [expect.stringContaining(warning)] : []);
+});
+
 test('a keyless cipher or a bare key fails the start', async () => {
   const transport = createMemoryNetwork().transport();
   const wrong = { code: 'ERR_KEY', message: expect.stringContaining('option cipher') };

@@ -153,14 +153,16 @@ describe('the error of a request', () => {
   test('says whether the request or the response was invalid', async () => {
     const [a, b] = await two();
     const checked = defineRequest('checked', { request: number, response: number });
-    b.handle(checked, () => 'twelve' as never);
-    const [request, response] = [
+    b.handle(defineRequest('checked', { request: number }), () => 'twelve');
+    const [own, request, response] = [
       await failure(a.request(b.id, checked, 'one' as never)),
+      await failure(a.request(b.id, defineRequest('checked'), 'one')),
       await failure(a.request(b.id, checked, 1)),
     ];
+    expect(own.message).toMatch(/^request "checked" .*: the data does not match .*: expected a number$/);
     expect(request.message).toMatch(/^request "checked" .*: the request does not match .*: expected a number$/);
     expect(response.message).toMatch(/^request "checked" .*: the response does not match .*: expected a number$/);
-    expect([request.code, response.code]).toEqual(['ERR_INVALID_DATA', 'ERR_INVALID_DATA']);
+    expect([own.code, request.code, response.code]).toEqual(Array(3).fill('ERR_INVALID_DATA'));
   });
 
   test('keeps the cause of an abort', async () => {

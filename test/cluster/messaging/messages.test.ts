@@ -212,9 +212,9 @@ describe('schemas', () => {
     const raw = defineRequest(301);
     const asked: unknown[] = [];
     let answer: unknown = 1;
-    b.handle(checked, ({ data }) => {
+    b.handle(defineRequest(301, { request: numbers() }), ({ data }) => {
       asked.push(data);
-      return answer as number;
+      return answer;
     });
     expect(await a.request(b.id, checked, 7)).toBe(10);
     await expect(a.request(b.id, raw, 'seven')).rejects.toEqual(code('ERR_INVALID_DATA', /string is no number/));

@@ -10,12 +10,13 @@ const schemaOf = <T>(validate: (value: unknown) => SchemaResult<T>): Schema<T> =
 test('an invalid request or response names the field', async () => {
   const [, a, b] = await pair();
   const schema = schemaOf(() => ({ issues: [{ message: 'too short', path: ['lines', 0, { key: 'sku' }] }] }));
-  for (const [type, schemas] of [
-    [130, { request: schema }],
-    [131, { response: schema }],
+  for (const [type, atHandler, atCaller] of [
+    [130, { request: schema }, {}],
+    [131, {}, { response: schema }],
+    [132, {}, { request: schema }],
   ] as const) {
-    const order = defineRequest(type, schemas);
-    a.handle(order, () => 1);
+    a.handle(defineRequest(type, atHandler), () => 1);
+    const order = defineRequest(type, atCaller);
     await expect(b.request(a.id, order, 1)).rejects.toEqual(code('ERR_INVALID_DATA', /lines\.0\.sku: too short$/));
   }
 });
@@ -24,7 +25,7 @@ test("a schema's exception does not reach the caller", async () => {
   const [, a, b] = await pair();
   const order = defineRequest(130, { request: schemaOf(failing('password wrong')) });
   a.handle(order, () => 1);
-  await expect(b.request(a.id, order, 1)).rejects.toEqual(code('ERR_HANDLER', /^(?!.*password)/));
+  await expect(b.request(a.id, defineRequest(130), 1)).rejects.toEqual(code('ERR_HANDLER', /^(?!.*password)/));
 });
 
 test.each([
@@ -36,7 +37,7 @@ test.each([
   const [, a, b] = await pair({ logger }, {});
   const names = defineRequest(130, { request });
   a.handle(names, () => 1);
-  const error = await b.request(a.id, names, 1).catch((error) => error);
+  const error = await b.request(a.id, defineRequest(130), 1).catch((error) => error);
   expect(a.health().reasons.join()).toMatch(expected);
   const fields = logger.fields.map((one) => ({ ...one, err: undefined }));
   // The folders in a stack depend on where the checkout is.

@@ -159,17 +159,13 @@ describe('access', () => {
   });
 });
 
-test('forget refuses a live member, and restores a store majority', async () => {
+test('forget refuses a live member, and removes a dead one', async () => {
   const [survivor, other] = await start(2);
-  const [store] = await Promise.all([createStore(survivor), createStore(other)]);
-  const write = (timeoutMs: number) => store.set('order', 'paid', { acks: 'majority', timeoutMs });
-  await write(10_000);
   const admin = await connect(survivor);
   await expect(forgetMember(admin.session, other.id)).rejects.toThrow(/is alive/);
   await expect(admin.session.sendRequest(survivor, 'forget', { id: other.id })).rejects.toThrow(/as alive/);
   await expect(forgetMember(admin.session, 'nobody')).rejects.toMatchObject({ code: 'ERR_UNKNOWN_MEMBER' });
   await crash(other, survivor);
-  await expect(write(300)).rejects.toThrow(/isogossip forget/);
   const { events } = await admin.events();
   expect(events.at(-1)).toMatchObject({
     type: 'dead',
@@ -178,7 +174,6 @@ test('forget refuses a live member, and restores a store majority', async () => 
     evidence: expect.any(String),
   });
   expect(await forgetMember(admin.session, other.id)).toMatchObject({ unanswered: [] });
-  await write(10_000);
   expect(survivor.member(other.id)).toBeUndefined();
 });
 
@@ -213,10 +208,8 @@ test('reports that a join address is a web server', async () => {
   await expect(members(`127.0.0.1:${(web.address() as AddressInfo).port}`)).rejects.toThrow(/is an HTTP server/);
 });
 
-test('a member without stores does not count toward majorities', async () => {
+test('a member that keeps no stores cannot open one', async () => {
   const [server, visitor] = await start(2, (n) => ({ keepsStores: n === 0 }));
-  const store = await createStore(server);
-  await expect(store.set('order', 'paid', { acks: 'majority', timeoutMs: 10_000 })).resolves.toBeUndefined();
   expect(server.member(visitor.id)?.tags).toEqual([]);
   await expect(createStore(visitor)).rejects.toThrow(/keepsStores/);
 });

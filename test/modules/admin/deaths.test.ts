@@ -47,14 +47,6 @@ test('forget refuses an earlier death whose process responds', async () => {
   expect(old.member(victim.id)?.state).toBe('dead');
 });
 
-test('a member of 0.9.0 is asked for its deaths', async () => {
-  const { h, old, victim, admin } = await afterDeath('a');
-  const agent = agentOf(old);
-  const run = agent.run.bind(agent);
-  vi.spyOn(agent, 'run').mockImplementation(async (call) => ({ ...((await run(call)) as object), dead: undefined }));
-  expect((await h.within(admin.status(), 60_000)).earlierDeaths).toMatchObject([{ id: victim.id }]);
-});
-
 test('an earlier leave costs no second member table', async () => {
   const { h, old, admin } = await afterDeath('a', 'leave');
   const run = vi.spyOn(agentOf(old), 'run');

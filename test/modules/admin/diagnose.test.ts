@@ -50,6 +50,7 @@ function facts({
     ...{ allowsChanges: true, gateway: null, quorums: [], stores: [], doubts: [], unreachableJoiners: [], heard: [] },
     health: { status: 'connected', ready: true, reasons: [] },
     counters: {} as Report['counters'],
+    dead: 0,
     gauges: { overdueSchedules: 0, unsavedWrites: 0, stateFollowers: 0 },
     hasBackend: false,
     reasons: reports[id]?.health?.reasons.map(reasonOf) ?? [],

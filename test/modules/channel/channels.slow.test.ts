@@ -3,12 +3,14 @@ import { describe, expect, test } from 'vitest';
 import { ModuleHost } from '../../../src/cluster/module-host.js';
 import { json } from '../../../src/codec/json.js';
 import { type ClusterOptions, defineMessage, type GossipError, type Schema } from '../../../src/index.js';
+import { TYPES } from '../../../src/messages/message-types.js';
 import { type Channels, createChannels, type Subscription } from '../../../src/modules/channel/index.js';
-import { moduleMessage, moduleRequest } from '../../../src/modules/wire-types.js';
+import { moduleRequest } from '../../../src/modules/wire-types.js';
 import type { Subscriber } from '../../../src/subscriptions/port.js';
 import { code, failing, Harness, recorder } from '../../support/cluster-harness.js';
 
 const chat = defineMessage<unknown>('chat');
+const HUB_BYTES = { type: TYPES.channelBytes.type, schema: undefined };
 
 async function hubs(count: number, options: Partial<ClusterOptions> = {}) {
   const h = new Harness();
@@ -359,10 +361,7 @@ describe('access', () => {
     const tab = browser('room');
     all[0].port?.attach(tab);
     const leaf = await h.leafAt(cluster);
-    await h.within(
-      leaf.send(cluster.id, moduleMessage('channelFrame'), { c: '1', f: new Uint8Array(32).fill(1) }),
-      1000,
-    );
+    await h.within(leaf.send(cluster.id, HUB_BYTES, new Uint8Array(32).fill(1)), 1000);
     await h.within(
       leaf.request(cluster.id, moduleRequest('channelControl'), { c: '1', user: 'ada', channel: 'room' }),
       1000,
@@ -374,7 +373,7 @@ describe('access', () => {
   test('a malformed frame causes a gap, and the link recovers', async () => {
     const { h, all } = await hubs(2);
     const [seen] = await listen(h, all[0]);
-    void all[1].cluster.send(all[0].cluster.id, moduleMessage('channelFrame'), { c: '1', f: Uint8Array.of(1) });
+    void all[1].cluster.send(all[0].cluster.id, HUB_BYTES, 1);
     await h.clock.advance(1000);
     await all[1].publish('room', chat, 1);
     await h.clock.advance(50);

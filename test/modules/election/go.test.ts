@@ -99,17 +99,18 @@ test('stops counting a departed or single missing candidate', () => {
   size.look(ids, 30_000);
   expect(size.remembered).toBe(1);
   size.look(ids, 31_000);
-  expect([size.remembered, size.suffices(2), size.suffices(3)]).toEqual([4, false, true]);
+  expect([size.remembered, size.quorum(2), size.quorum(7)]).toEqual([4, 3, 4]);
   // Half of them are gone: the others may think the same.
   size.look(ids.slice(2), 32_000);
   size.look(ids.slice(2), 1_000_000);
   expect(size.remembered).toBe(4);
-  size.recordLeave('a');
-  size.recordLeave('a');
+  // One that was replaced, one that leaves twice, and a stranger.
+  size.recordLeave('b', 4);
+  for (const id of ['a', 'a', 'z']) size.recordLeave(id, 2);
   expect(size.remembered).toBe(3);
   // One is missing, for a minute.
   size.look(ids.slice(2), 1_060_000);
-  expect([size.remembered, size.suffices(2)]).toEqual([2, true]);
+  expect([size.remembered, size.quorum(2)]).toEqual([2, 2]);
 });
 
 test('reads timestamps from every Go codec', async () => {

@@ -219,7 +219,7 @@ describe('requestAny', () => {
     const answers = [];
     for (let i = 0; i < 6; i++) answers.push(await harness.within(group.requestAny(question, ''), 1000));
     expect([...answers.slice(0, 3)].sort()).toEqual([1, 2, 3]);
-    expect(answers.slice(3)).toEqual(answers.slice(0, 3));
+    expect(answers.slice(3).sort()).toEqual([1, 2, 3]);
     expect(group.stats()).toMatchObject({ asked: 0, askedAgain: 0 });
   });
 

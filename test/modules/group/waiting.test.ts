@@ -96,7 +96,7 @@ test.each(['ERR_OVERLOADED', 'ERR_NO_HANDLER', 'ERR_TIMEOUT'])("a handler's own 
   expect(runs).toBe(2);
 });
 
-test('an overload that a handler passes on is final', async () => {
+test('an overload that a handler passes on ends the call', async () => {
   const { h, api, group, workers } = await fleet(2, { limits: { incomingRequestsMax: 1 } });
   const causes: string[] = [];
   api.handle(work, never);
@@ -106,7 +106,7 @@ test('an overload that a handler passes on is final', async () => {
       worker.request(api.id, work, 0).catch((error) => causes.push(error.code) && Promise.reject(error)),
     );
   const response = h.within(group.requestAny(work, 1, WAIT), 0);
-  await expect(response).rejects.toMatchObject({ code: 'ERR_HANDLER', temporary: false });
+  await expect(response).rejects.toMatchObject({ code: 'ERR_HANDLER', temporary: true });
   expect(causes).toEqual(['ERR_OVERLOADED']);
 });
 

@@ -197,8 +197,8 @@ describe('options', () => {
 
   test.each([
     [{ graceMs: 15_000 }, [40, 50], ['missed 10-30']],
-    [{ graceMs: 1000 }, [50], ['missed 10-40']],
-    [{ graceMs: 1000, catchUp: 'last' }, [40, 50], ['missed 10-30']],
+    [{ graceMs: 1000, catchUp: 'none' }, [50], ['missed 10-40']],
+    [{ graceMs: 1000 }, [40, 50], ['missed 10-30']],
   ] as const)('a late wake-up with the options %j', async (options, ran, reported) => {
     const { start, shifted, times, events, until } = await jobs(3);
     let sleptMs = 0;
@@ -226,7 +226,7 @@ describe('options', () => {
 
   test.each([
     ['none', [10, 50], 'missed 20-40'],
-    ['last', [10, 40, 50], 'missed 20-30'],
+    ['last', [10, 50], 'missed 20-40'],
   ] as const)('a resumed schedule skips its pause (catchUp %s)', async (catchUp, ran, reported) => {
     const { start, times, events, until } = await jobs(3);
     const paused = new AbortController();

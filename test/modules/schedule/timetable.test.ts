@@ -84,3 +84,9 @@ test.each(['UTC', 'utc', 'GMT', 'CET', 'cet', 'EST', 'MST', 'HST', 'PRC', 'GB', 
   'accepts the IANA name %s',
   (zone) => expect(new Timetable('@daily', zone, 0).after(0)).toBeGreaterThan(0),
 );
+
+test('the plan changes with the zone, but not with spaces', () => {
+  const planOf = (expression: string, zone: string) => new Timetable(expression, zone, 0).plan;
+  expect(planOf(' 30  2 * * *', 'UTC')).toBe(planOf('30 2 * * *', 'UTC'));
+  expect(planOf('30 2 * * *', 'Europe/London')).not.toBe(planOf('30 2 * * *', 'UTC'));
+});

@@ -1,7 +1,9 @@
 /** Wrong arguments, retries and lowered limits give the right result or an error, and lose no data. */
+
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import type { Store, StoredChange, StorePersistence, WriteOptions } from '../../../src/modules/store/store.js';
 import { alone, code, pair, settled } from '../../support/cluster-harness.js';
+import { savedCopy } from '../../support/saved-copy.js';
 import { closeStores, storeOn, stores } from './open-stores.js';
 
 closeStores();
@@ -41,7 +43,6 @@ describe.each([[undefined], [null], [true], [{}], [['a']]] as never[][])('the ar
       () => store.map('map').set(wrong, 2),
       () => store.setOf('set').add(wrong),
       () => store.counter('a').decrement(wrong ?? (null as never)),
-      () => store.forget(wrong),
       () => store.watch('a', wrong),
       () => store.map('map').watch(wrong),
     ];
@@ -81,9 +82,7 @@ test.each(Object.entries(REMOVALS))('%s waits for acks at every attempt', async 
   a.counter('k').increment();
   await h.within(remove(a, { acks: 2 }), 1000);
   for (const member of members.slice(1)) await member.close();
-  for (const acks of ['majority', 1] as const) {
-    await expect(h.within(remove(a, { acks, timeoutMs: 500 }), 1000)).rejects.toEqual(code('ERR_TIMEOUT'));
-  }
+  await expect(h.within(remove(a, { acks: 1, timeoutMs: 500 }), 1000)).rejects.toEqual(code('ERR_TIMEOUT'));
 });
 
 describe.each([
@@ -146,7 +145,10 @@ describe('the members function', () => {
     ['a rejected promise', () => Promise.reject(new Error('no'))],
   ])('admits nobody when it returns %s', async (_name, members) => {
     const [h, m0, m1] = await pair();
-    const [a, b] = [await storeOn(h, m0, { members: members as never }), await storeOn(h, m1)];
+    const [a, b] = [
+      await storeOn(h, m0, { members: members as never }),
+      await storeOn(h, m1, { storage: savedCopy() }),
+    ];
     a.set('secret', 1);
     b.set('foreign', 1);
     await h.clock.advance(30_000);

@@ -17,9 +17,7 @@ function redeploy(world: World, place: Place): void {
   if (!place.replica || place.asleep) return;
   world.input(place, { type: 'flush' });
   for (const other of world.places) {
-    if (!world.reaches(place, other)) continue;
-    other.knows.delete(place.member);
-    other.left.set(place.member, '');
+    if (world.reaches(place, other)) other.knows.delete(place.member);
   }
   world.crash(place);
   begin(world, place, world.random.unit() * DAY_MS);
@@ -112,7 +110,6 @@ export function runDays(options: HistoryOptions): History {
   });
   sometimes(world, random, 2, () => {
     world.counts.partitions++;
-    world.cutAtMs = world.nowMs;
     const left = places.filter(() => random.below(2) === 0).map(({ index }) => index);
     network.partition([left, places.map(({ index }) => index).filter((index) => !left.includes(index))]);
     world.at(random.unit() * 10 * DAY_MS, () => network.heal());

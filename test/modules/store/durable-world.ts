@@ -1,4 +1,5 @@
 /** Replicas with their logs in virtual time. They have no cluster, so a run is cheap and depends only on its seed. */
+import { DELAY_MS_MAX } from '../../../src/base/clock.js';
 import { Driver } from '../../../src/base/drive.js';
 import { GossipError } from '../../../src/base/errors.js';
 import type { Logs } from '../../../src/modules/backend-logs.js';
@@ -176,13 +177,13 @@ export class Process {
   write(write: Write): { entries: Entry[]; saved: Promise<unknown> | undefined } {
     this.#changed = [];
     this.#driver.dispatchOrThrow({ type: 'write', write, wanted: { acks: 0, timeoutMs: 10_000, ref: 0 } });
-    return { entries: this.#changed.splice(0), saved: this.#writeBehind?.saved() };
+    return { entries: this.#changed.splice(0), saved: this.#writeBehind?.saved(DELAY_MS_MAX) };
   }
 
   async flush(): Promise<void> {
     this.#log?.includeOthers();
     this.#writeBehind?.save(this.#log?.unsaved() ?? [], [], 0);
-    await this.#writeBehind?.saved();
+    await this.#writeBehind?.saved(DELAY_MS_MAX);
   }
 
   #after(ms: number, run: () => void, isAsync = false) {

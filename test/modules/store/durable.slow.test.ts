@@ -68,7 +68,7 @@ test('the option needs a backend and excludes storage', async () => {
   await expect(site.open({ storage })).rejects.toEqual(code('ERR_OPTION', /not both/));
 });
 
-test.each([0, 'majority'] as const)('one append serves a write with acks %s', async (acks) => {
+test.each([0, 1])('one append serves a write with acks %s', async (acks) => {
   const site = new Site();
   const stores = await site.three();
   for (let n = 0; n < 20; n++) {

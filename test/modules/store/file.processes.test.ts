@@ -96,7 +96,8 @@ test('is compacted when mostly obsolete', async () => {
   expect((await openStore()).get<string>('k')).toMatch(/^59x/);
 });
 
-test('keeps the changes before a truncation and continues', async () => {
+// It flushes the disk hundreds of times.
+test('keeps the changes before a truncation and continues', { timeout: 60_000 }, async () => {
   const storage = storeFile({ path });
   expect([...(await storage.open(() => NOTHING))]).toEqual([]);
   for (let n = 1; n <= 3; n++) await storage.save(change(n));

@@ -34,6 +34,12 @@ test('a leaf is asked for one page at a time', () => {
   expect(firstSync({ keys: 5000, isSourceLeaf: true })).toMatchObject({ keys: 5000, inFlightMax: 1 });
 });
 
+test('a leaf fetches one full page at a time', () => {
+  const { keys, roundTrips, inFlightMax } = firstSync({ keys: 20_000, isTargetLeaf: true });
+  expect([keys, inFlightMax]).toEqual([20_000, 1]);
+  expect(roundTrips).toBeLessThanOrEqual(18);
+});
+
 test('a congested source sends one page for a whole window', () => {
   const { keys, failed, congestedBytes } = firstSync({ keys: 100, value: 'x'.repeat(30_000), congestedAfter: 9 });
   expect([keys, failed]).toEqual([100, 0]);

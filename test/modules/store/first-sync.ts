@@ -20,6 +20,7 @@ interface FirstSync {
   /** Responses are delayed by up to this, so they overtake each other. */
   jitterMs?: number;
   isSourceLeaf?: boolean;
+  isTargetLeaf?: boolean;
   /** The source's send queue fills up after this many pages. */
   congestedAfter?: number;
   /** The limit of the new replica. */
@@ -76,7 +77,13 @@ export function firstSync(given: FirstSync) {
       if (effect.type === 'synced') seen.keys = target.table.size;
     }
   };
-  input({ type: 'members', alive: ['a'], all: ['a'], full: given.isSourceLeaf ? [] : ['a'] });
+  input({
+    type: 'members',
+    alive: ['a'],
+    all: ['a'],
+    full: given.isSourceLeaf ? [] : ['a'],
+    isLeaf: given.isTargetLeaf ?? false,
+  });
   while (seen.keys < 0 && nowMs < 3_600_000) {
     nowMs = Math.max(nowMs, Math.min(agenda.nextMs, target.wakeAtMs));
     if (agenda.nextMs <= nowMs) agenda.take()?.happen(nowMs);

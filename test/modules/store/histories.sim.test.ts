@@ -56,7 +56,7 @@ test('days of faults lose and resurrect nothing', () => {
   if (!process.env.SEED) expect(partitions).toBeGreaterThan(0);
 });
 
-test('majority writes survive crashes and long partitions', () => {
+test('acknowledged writes survive crashes and long partitions', () => {
   const { acked } = play('what a majority has', 60, { crashes: true }, runDays);
   if (!process.env.SEED) expect(acked).toBeGreaterThan(0);
 });

@@ -317,16 +317,6 @@ test('an early close leaves wrong dates to the next page', async () => {
   expect(server.get('k')).toBe(1);
 });
 
-test('an early close without storage sends wrong dates', async () => {
-  const { h, server, load, warnings } = await visitor(-HOUR);
-  const { store, connect } = await load(false, {});
-  store.set('k', 1);
-  await h.clock.advance(100);
-  await store.close();
-  await connect();
-  expect([server.get('k'), warnings()]).toEqual([1, [expect.stringContaining('may be lost')]]);
-});
-
 test.each([0, 3 * MINUTE, -3 * MINUTE])('Back re-dates no write twice, %i ms off', async (errorMs) => {
   const { h, server, wall, load, warnings } = await visitor(errorMs);
   const cached = await load();

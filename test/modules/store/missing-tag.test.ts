@@ -1,8 +1,10 @@
 /** What `createStore` advises when the member lacks the store's tag. */
+
 import { expect, onTestFinished, test } from 'vitest';
 import { createGateway } from '../../../src/gateway/gateway.js';
 import { createStore } from '../../../src/modules/store/store.js';
 import { createTestCluster } from '../../../src/testing/index.js';
+import { savedCopy } from '../../support/saved-copy.js';
 
 const logger = { debug() {}, info() {}, warn() {}, error() {} };
 const advice = (text: string) => ({ code: 'ERR_OPTION', message: expect.stringContaining(text) });
@@ -49,6 +51,6 @@ test('after its admission, the advice names authorize, also offline', async () =
 
 test('a leaf that requests the tag need not wait', async () => {
   const { open, admit } = await start();
-  await expect(createStore(await open(['red']), { tag: 'red' })).resolves.toBeDefined();
+  await expect(createStore(await open(['red']), { tag: 'red', storage: savedCopy() })).resolves.toBeDefined();
   admit();
 });

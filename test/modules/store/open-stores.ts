@@ -10,7 +10,8 @@ const open = new Set<Store>();
 /** To be called once by each test file, as files share their modules. */
 export function closeStores(): void {
   afterEach(async () => {
-    for (const store of open) await store.close();
+    // A test may leave a disk that fails.
+    for (const store of open) await store.close().catch(() => {});
     open.clear();
   });
 }

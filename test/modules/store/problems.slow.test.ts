@@ -78,26 +78,3 @@ test.each([false, true])('two writers fill a store, with durable: %s', async (du
   await wait(Promise.all(stores.map((one, at) => one.set(`new${at}`, 1))));
   expect([problems(member), ...stores.map((one) => one.keys().length)]).toEqual(['', 2, 2]);
 });
-
-test('a lost majority is reported until members are forgotten', async () => {
-  const { member, store, add } = await world();
-  const [second, third] = [await add(), await add()];
-  await wait(Promise.all([second.member.close(), third.member.close()]));
-  await pass(30_000);
-  expect(problems(member)).toBe('');
-  await wait(expect(store.set('a', 1, { acks: 'majority', timeoutMs: 100 })).rejects.toThrow('0 of 1'));
-  expect(problems(member)).toMatch(/'majority' cannot succeed.*2 dead.*isogossip forget/);
-  expect(member.health().ready).toBe(true);
-  await add();
-  expect(problems(member)).toContain('cannot succeed');
-  store.forget(second.member.id);
-  expect(problems(member)).toBe('');
-  await wait(store.set('a', 1, { acks: 'majority' }));
-});
-
-test('members without the store are named as the cause', async () => {
-  const { cluster, member, store } = await world();
-  await wait(cluster.add());
-  await wait(expect(store.set('a', 1, { acks: 'majority', timeoutMs: 100 })).rejects.toThrow('0 of 1'));
-  expect(problems(member)).toContain('set option tag');
-});

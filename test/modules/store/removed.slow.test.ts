@@ -365,7 +365,7 @@ describe('a tombstone below the GC watermark', () => {
     removeWithAcks(group);
     group.run(60_000);
     const effects = group.handle(1, { type: 'asked', from: '0', what: 'put', message, ref: 1 });
-    expect(effects).toContainEqual({ type: 'answer', ref: 1, message: { x: 0 } });
+    expect(effects).toContainEqual({ type: 'answer', ref: 1, message: expect.objectContaining({ x: 0 }) });
   });
 });
 
@@ -584,7 +584,7 @@ describe('while a listed member is absent', () => {
     cutOff(group);
     group.handle(0, { type: 'members', alive: ['1'], all: ['1', 'leaf'], full: ['1'] });
     const has = new Map([['w', timeAt(START_MS - DAY_MS)]]);
-    replica.onVersions('leaf', { writer: 'w', has, floor: 0, believed: 0 }, [], []);
+    replica.onVersions('leaf', { writer: 'w', has, floor: 0, believed: 0 });
     expect(() => churn(group, 4)).not.toThrow();
   });
 
@@ -670,7 +670,7 @@ describe('a full replica without a second clock', () => {
     group.nowMs += 1000;
     const now = timeAt(group.unixMs(0));
     const has = new Map(['w', replica.vectors.writer].map((writer) => [writer, now]));
-    replica.onVersions('1', { writer: 'w', has, floor: 0, believed: 0 }, [], []);
+    replica.onVersions('1', { writer: 'w', has, floor: 0, believed: 0 });
     replica.vectors.synced(has);
     group.set(0, 'b');
     expect([group.get('b'), group.warnings]).toEqual([['b'], []]);

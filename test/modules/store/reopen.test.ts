@@ -1,9 +1,11 @@
 /** A store that is opened again, in virtual time. test/server has the cases with `startServer`. */
+
 import { expect, test } from 'vitest';
 import { STARTS } from '../../../src/base/hot-reload.js';
 import { createStore, type StoreOptions } from '../../../src/modules/store/store.js';
 import { openLeaf } from '../../client/both-kinds.js';
 import { clientWorld } from '../../client/world.js';
+import { savedCopy } from '../../support/saved-copy.js';
 
 async function start(servers = 1) {
   const w = await clientWorld(servers, { expose: [{ store: 'default' }] });
@@ -16,7 +18,7 @@ test.each([true, false])('a new members function keeps serverOnly: %s', async (s
   await open({ serverOnly, members: () => false });
   const store = await open({ serverOnly, members: () => true });
   const { leaf } = await openLeaf(w, async () => 'ben');
-  const tab = await createStore(leaf, { clock: w.h.clock });
+  const tab = await createStore(leaf, { clock: w.h.clock, storage: savedCopy() });
   await Promise.all([store.set('key', 1), w.h.clock.advance(10_000)]);
   expect(tab.get('key')).toBe(serverOnly ? undefined : 1);
 });

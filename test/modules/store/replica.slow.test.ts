@@ -31,7 +31,7 @@ function replica(letter: string, limits = {}, syncIntervalMs = 1000): Timed {
 /** A replica compares immediately with the first members that it learns of. */
 const begin = (one: Timed, atMs: number, all = ['other']) => one.handle({ type: 'members', alive: all, all }, atMs);
 
-const write = (one: Timed, key: string, atMs: number, value: unknown = 1, acks?: number | 'majority') => {
+const write = (one: Timed, key: string, atMs: number, value: unknown = 1, acks?: number) => {
   const put = { type: 'put', kind: 'register', key, field: '', value, ttlMs: 0 } as const;
   const wanted = acks === undefined ? undefined : { acks, timeoutMs: 3000, ref: 1 };
   return one.handle({ type: 'write', write: put, wanted }, atMs);
@@ -66,14 +66,14 @@ const asks = (effects: Effect[]) => effects.filter((effect): effect is Ask => ef
 const synced = (effects: Effect[]) => effects.some(({ type }) => type === 'synced');
 
 /** Runs one whole comparison with another replica. @returns all effects. */
-function compare(one: Timed, other: Timed, atMs: number): Effect[] {
+function compare(one: Timed, other: Timed, atMs: number, otherMs = atMs): Effect[] {
   const done: Effect[] = [];
   let effects = begin(one, atMs);
   for (;;) {
     done.push(...effects);
     const [ask] = asks(effects);
     if (!ask) return done;
-    const message = answerOf(other, ask, atMs);
+    const message = answerOf(other, ask, otherMs);
     effects = one.handle({ type: 'answered', from: 'other', message, ref: ask.ref }, atMs);
   }
 }
@@ -165,7 +165,7 @@ test('refused entries prevent adopting the vector and watermark', () => {
     for (const key of ['k', 'l', 'long']) write(other, key, atMs);
     other.raiseFloor(1);
     // Nothing waits for entries that cannot fit.
-    expect(synced(compare(one, other, START_MS + 2000))).toBe(atMs === START_MS);
+    expect(synced(compare(one, other, START_MS + 2000, atMs + 2000))).toBe(atMs === START_MS);
     expect(one.table.floor).toBe(0);
     expect(one.vectors.encode(0)[1]).toEqual([0, 0]);
   }
@@ -493,45 +493,6 @@ test('fetches a gap immediately, but not repeatedly', () => {
   expect(compared).toBe(1);
 });
 
-test('restarted replicas poll everyone before counting a majority', () => {
-  const one = replica('a');
-  const has = (letter: string) => ({ n: 's', w: [letter.repeat(16)], k: [0], f: 0, r: [0, 0], s: [0, 0], m: [], u: 1 });
-  const hears = (from: string, letter: string, more = {}) =>
-    one.handle({ type: 'asked', from, what: 'compare', message: { ...has(letter), ...more }, ref: 1 }, START_MS);
-  const settled = (alive: string[]) => {
-    const members = { type: 'members', alive, all: alive } as const;
-    one.handle(members, START_MS);
-    const effects = write(one, 'k', START_MS, 1, 'majority');
-    const all = [...effects];
-    for (const { to, what, ref } of asks(effects)) {
-      if (what === 'put') all.push(...one.handle({ type: 'answered', from: to, message: { x: 0 }, ref }, START_MS));
-    }
-    return all.some(({ type }) => type === 'settled');
-  };
-  one.handle({ type: 'members', alive: [], all: [], isSeeking: true }, START_MS);
-  expect(settled(['x'])).toBe(false);
-  hears('x', 'b');
-  expect(settled(['x'])).toBe(true);
-  // One comes that has been there all along, and misses three.
-  expect(settled(['x', 'y'])).toBe(false);
-  hears('y', 'c', { m: ['p', 'q', 'r'], u: undefined });
-  expect(settled(['x', 'y'])).toBe(false);
-  expect([...one.replicaSet.voters()].sort()).toEqual(['p', 'q', 'r', 'x', 'y']);
-});
-
-test('sends a new peer the whole replica set', () => {
-  const one = replica('a');
-  const told = (effects: Effect[]) =>
-    effects.flatMap((effect) => (effect.type === 'ask' || effect.type === 'answer' ? [effect.message] : []));
-  const [question] = told(begin(one, START_MS, ['x', 'y', 'z']));
-  expect(question).toMatchObject({ m: ['x', 'y', 'z'] });
-  const has = { n: 's', w: ['b'.repeat(16)], k: [0], f: 0, r: [0, 0], s: [0, 0], m: [] };
-  const ask = (more: object) =>
-    told(one.handle({ type: 'asked', from: 'x', what: 'compare', message: { ...has, ...more }, ref: 1 }, START_MS));
-  expect(ask({ u: 1 })).toMatchObject([{ m: ['x', 'y', 'z'] }]);
-  expect(ask({})).toMatchObject([{ m: [] }]);
-});
-
 test('does not confirm writes that count as collected', () => {
   const [one, other] = [replica('a'), replica('b')];
   const earlyMs = START_MS - 2 * 86_400_000;
@@ -546,25 +507,44 @@ test('does not confirm writes that count as collected', () => {
   expect(after.some(({ type }) => type === 'settled')).toBe(false);
 });
 
-test('retries a failed first comparison in the next round', () => {
+test('a server compares with servers while leaves are silent', () => {
   const one = replica('a', {}, 10_000);
+  const all = ['server', ...Array.from({ length: 100 }, (_, tab) => `tab${tab}`)];
   const asked: string[] = [];
   const respond = (effects: Effect[], atMs: number): void => {
     for (const { to, ref } of asks(effects)) {
       asked.push(to);
-      respond(one.handle({ type: 'answered', from: to, message: to === 'silent' ? undefined : null, ref }, atMs), atMs);
+      if (to === 'server') respond(one.handle({ type: 'answered', from: to, message: null, ref }, atMs), atMs);
     }
   };
-  respond(begin(one, START_MS, ['silent', 'b', 'c']), START_MS);
-  for (let atMs = START_MS; atMs < START_MS + 15_000; atMs += 100) respond(one.handle({ type: 'tick' }, atMs), atMs);
-  expect(asked.filter((to) => to === 'silent')).toHaveLength(2);
+  respond(one.handle({ type: 'members', alive: all, all, full: ['server'] }, START_MS), START_MS);
+  for (let atMs = START_MS; atMs < START_MS + 60_000; atMs += 100) respond(one.handle({ type: 'tick' }, atMs), atMs);
+  expect(asked[0]).toBe('server');
+  expect(asked.filter((to) => to === 'server').length).toBeGreaterThanOrEqual(5);
+  expect(asked.filter((to) => to !== 'server').length).toBeGreaterThanOrEqual(10);
 });
 
-test('a leaving replica interrupts a comparison with a leaf', () => {
+test('a leaf without the store is asked only once', () => {
+  const one = replica('a', {}, 10_000);
+  let asked = 0;
+  const respond = (effects: Effect[], atMs: number): void => {
+    for (const { to, ref } of asks(effects)) {
+      asked++;
+      respond(one.handle({ type: 'answered', from: to, message: null, ref }, atMs), atMs);
+    }
+  };
+  respond(one.handle({ type: 'members', alive: ['tab'], all: ['tab'], full: [] }, START_MS), START_MS);
+  for (let atMs = START_MS; atMs < START_MS + 60_000; atMs += 1000) respond(one.handle({ type: 'tick' }, atMs), atMs);
+  expect(asked).toBe(1);
+});
+
+test('a leaving server, but no leaf, is asked at once', () => {
   const [one, other] = [replica('a'), replica('b')];
-  begin(one, START_MS, ['tab']);
+  begin(one, START_MS, []);
+  one.handle({ type: 'members', alive: ['tab'], all: ['tab'], full: [] }, START_MS);
   const all = ['tab', 'leaver', 'visitor'];
-  one.handle({ type: 'members', alive: all, all, full: ['leaver'] }, START_MS);
+  const [first] = asks(one.handle({ type: 'members', alive: all, all, full: ['leaver'] }, START_MS)) as [Ask];
+  one.handle({ type: 'answered', from: first.to, message: undefined, ref: first.ref }, START_MS);
   write(other, 'key', START_MS);
   const message = { ...other.antiEntropy.comparison('one'), z: 1 };
   const askedAfter = (from: string) =>
@@ -576,6 +556,22 @@ test('a leaving replica interrupts a comparison with a leaf', () => {
 test('a download does not refetch refused entries at once', () => {
   const [one, other] = [replica('a'), replica('b')];
   write(other, 'from the future', START_MS + 120_000);
-  expect(synced(compare(one, other, START_MS))).toBe(false);
+  expect(synced(compare(one, other, START_MS, START_MS + 120_000))).toBe(false);
   expect(asks(one.handle({ type: 'sync', members: ['other'] }, START_MS))).toEqual([]);
+});
+
+test.each([
+  ['server', true],
+  ['tab', false],
+])("an equal %s confirms a leaf's writes: %s", (from, confirms) => {
+  const [tab, other] = [new Replica({ ...replica('a').options, isOfLeaf: true }), replica('b')];
+  const all = ['server', 'tab'];
+  const handle = (input: Input) => tab.handle(input, START_MS, START_MS);
+  handle({ type: 'members', alive: all, all, full: ['server'], isLeaf: true });
+  handle({ type: 'write', write: { type: 'increment', key: 'k', by: 1 }, wanted: undefined });
+  const [entry] = [...tab.table.all()] as [Entry];
+  other.table.merge(entry);
+  other.handle({ type: 'tick' }, START_MS);
+  handle({ type: 'asked', from, what: 'compare', message: other.antiEntropy.comparison('leaf'), ref: 1 });
+  expect(tab.ownWriters.marks()[0]).toMatchObject({ time: confirms ? entry.time : 0 });
 });

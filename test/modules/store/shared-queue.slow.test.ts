@@ -27,8 +27,8 @@ async function servers(...names: string[]) {
   const other = await h.member();
   await h.within(other.join('source'), 5000);
 
-  async function expectNoDrop(stores: Store[]) {
-    await h.until(() => stores.every((store) => store.keys().length === KEYS), 2000);
+  async function expectNoDrop(opening: Promise<Store>[]) {
+    for (const store of await h.within(Promise.all(opening), 2000)) expect(store.keys()).toHaveLength(KEYS);
     expect(logger.lines.filter((line) => line.includes('responsesOverLimit'))).toEqual([]);
   }
   return { h, other, expectNoDrop };
@@ -37,7 +37,7 @@ async function servers(...names: string[]) {
 test('several stores download without overflowing the send queue', async () => {
   const names = ['a', 'b', 'c', 'd'];
   const { other, expectNoDrop } = await servers(...names);
-  await expectNoDrop(await Promise.all(names.map((name) => createStore(other, { name }))));
+  await expectNoDrop(names.map((name) => createStore(other, { name })));
 });
 
 test('leaves of another gateway do not overflow it', async () => {
@@ -47,5 +47,5 @@ test('leaves of another gateway do not overflow it', async () => {
   const leaves = await Promise.all([1, 2, 3, 4].map(() => h.leaf(gateways)));
   await h.within(Promise.all(leaves.map((leaf) => leaf.join())), 5000);
   await h.clock.advance(500);
-  await expectNoDrop(await Promise.all(leaves.map((leaf) => createStore(leaf))));
+  await expectNoDrop(leaves.map((leaf) => createStore(leaf)));
 });

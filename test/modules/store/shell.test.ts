@@ -1,10 +1,12 @@
 /** The store's shell in virtual time: disk failures, closing, watchers, and requests for unknown stores. */
+
 import { describe, expect, test, vi } from 'vitest';
 import type { Cluster } from '../../../src/index.js';
 import { indexedDbStorage } from '../../../src/modules/store/indexed-db.js';
 import { QUERIES } from '../../../src/modules/store/messages.js';
 import type { Store, StoreChange, StorePersistence } from '../../../src/modules/store/store.js';
 import { alone, code, failing, Harness, pair, recorder, settled } from '../../support/cluster-harness.js';
+import { savedCopy } from '../../support/saved-copy.js';
 import { closeStores, storeOn, stores } from './open-stores.js';
 
 closeStores();
@@ -41,10 +43,11 @@ describe('a disk', () => {
     const flushed = expect(a.flush()).rejects.toEqual(code('ERR_CLOSED'));
     await settled();
     const closed = a.close();
+    closed.catch(() => {});
     await settled();
     expect(log).toEqual(['open', 'save']);
     await end(false);
-    await h.within(closed, 100);
+    await expect(h.within(closed, 100)).rejects.toEqual(code('ERR_STORAGE', /the disk is full/));
     await h.within(flushed, 100);
     expect(log).toEqual(['open', 'save', 'failed', 'close']);
     expect(a.stats()).toMatchObject({ unsaved: 1, savesFailed: 1 });
@@ -61,13 +64,13 @@ describe('a disk', () => {
         () => 'flushed',
         ({ code }) => code,
       );
-      const closed = a.close();
+      const closed = a.close().catch(({ code }) => code);
       await settled();
       expect(log).toEqual(['open', 'save', 'failed', 'save']);
       // What is being saved is not safe yet.
       expect(a.stats().unsaved).toBe(1);
       await end(works);
-      await h.within(closed, 100);
+      expect(await h.within(closed, 100)).toBe(works ? undefined : 'ERR_STORAGE');
       expect(log.slice(3)).toEqual(['save', works ? 'saved' : 'failed', 'close']);
       expect([await flushed, a.stats().unsaved]).toEqual(works ? ['flushed', 0] : ['ERR_CLOSED', 1]);
     }
@@ -101,14 +104,14 @@ describe('a disk', () => {
     const { storage, end } = place();
     const { h, a } = await stores(1, { storage });
     let confirmed = false;
-    const written = a.set('k', 1, { acks: 'majority' }).then(() => {
+    const written = a.set('k', 1).then(() => {
       confirmed = true;
     });
     await h.clock.advance(100);
     expect(confirmed).toBe(false);
     await end(true);
     await h.within(written, 100);
-    const late = a.set('k', 2, { acks: 'majority', timeoutMs: 2000 });
+    const late = a.set('k', 2, { timeoutMs: 2000 });
     await expect(h.within(late, 3000)).rejects.toEqual(code('ERR_TIMEOUT'));
     await end(true);
   });
@@ -126,8 +129,7 @@ describe('a disk', () => {
     await settled();
     await end(false);
     await h.within(closed, 100);
-    // And whose disk it is.
-    expect(b.stats().unsaved).toBe(2);
+    expect(b.stats().unsaved).toBe(1);
     await expect(h.within(written, 5000)).rejects.toEqual(code('ERR_TIMEOUT'));
   });
 
@@ -281,28 +283,26 @@ test.each([
 test('a connecting member waits for the others’ data', async () => {
   const { h, a } = await stores(1);
   a.set('k', 1);
-  const b = await storeOn(h, await h.member({ join: ['m0'] }));
-  await h.within(b.whenReady(), 2000);
+  const b = await h.within(storeOn(h, await h.member({ join: ['m0'] })), 2000);
   expect(b.get('k')).toBe(1);
-  const alone = await storeOn(h, await h.member({ join: ['nobody'] }));
+  const alone = storeOn(h, await h.member({ join: ['nobody'] }));
   let ready = false;
-  alone.whenReady().then(() => {
+  alone.then(() => {
     ready = true;
   });
   await h.clock.advance(4000);
   expect(ready).toBe(false);
   await h.clock.advance(1500);
   expect(ready).toBe(true);
-  const first = await storeOn(h, await h.member({ join: ['m3'] }));
-  await h.within(first.whenReady(), 500);
+  await h.within(storeOn(h, await h.member({ join: ['m3'] })), 500);
 });
 
 test('becomes ready when left alone before syncing', async () => {
   const [h, m0, m1] = await pair();
+  m0.shell.endStoreless?.();
   m0.handle(QUERIES.compare, () => new Promise(() => {}));
-  const b = await storeOn(h, m1);
   let ready = false;
-  b.whenReady().then(() => {
+  storeOn(h, m1).then(() => {
     ready = true;
   });
   await h.clock.advance(1000);
@@ -408,11 +408,11 @@ test('a peer that is still loading its store is not counted as malformed', async
   let loaded = () => {};
   const open = () => new Promise<[]>((resolve) => (loaded = () => resolve([])));
   const loading = storeOn(h, m1, { storage: { open, save: async () => {}, close: async () => {} } });
-  const a = await storeOn(h, m0, { random: () => 0.25 });
+  const a = await storeOn(h, m0, { random: () => 0.25, storage: savedCopy() });
   await h.clock.advance(1000);
   expect(a.stats().comparisonsFailed).toBe(1);
   expect(a.stats()).not.toHaveProperty('messagesMalformed');
   loaded();
-  await loading;
+  await h.within(loading, 15_000);
   await h.within(a.whenReady(), 15_000);
 });

@@ -13,7 +13,13 @@ function downloadFrom(...replicas: string[]) {
     isStarting: true,
     onDetach() {},
   };
-  const store = { replicas: () => replicas, syncWith: vi.fn(), downloaded: vi.fn() };
+  const store = {
+    replicas: () => replicas,
+    syncWith: vi.fn(),
+    downloaded: vi.fn(),
+    hasData: () => false,
+    awaitsBackend: () => false,
+  };
   return { download: new Download(host as never, store), store, replicas };
 }
 

@@ -1,4 +1,5 @@
 /** The store as an application uses it: on members that talk by memory, in virtual time. */
+
 import { describe, expect, test } from 'vitest';
 import { json } from '../../../src/codec/json.js';
 import { msgpack } from '../../../src/codec/msgpack.js';
@@ -6,6 +7,7 @@ import { msgpackRaw } from '../../../src/codec/msgpack-raw.js';
 import type { Cluster } from '../../../src/index.js';
 import type { Store, StoreChange, StoredChange, StorePersistence } from '../../../src/modules/store/store.js';
 import { alone, code, failing, Harness, pair, recorder } from '../../support/cluster-harness.js';
+import { savedCopy } from '../../support/saved-copy.js';
 import { closeStores, storeOn, stores } from './open-stores.js';
 
 closeStores();
@@ -197,7 +199,7 @@ describe('members that come, go and miss something', () => {
     const a = await storeOn(h, members[0] as Cluster, { tag: 'db' });
     const b = await storeOn(h, members[1] as Cluster, { tag: 'db' });
     await expect(storeOn(h, members[2] as Cluster, { tag: 'db' })).rejects.toEqual(code('ERR_OPTION'));
-    const outside = await storeOn(h, members[2] as Cluster);
+    const outside = await storeOn(h, members[2] as Cluster, { storage: savedCopy() });
     a.set('k', 1);
     outside.set('k', 'not of the group');
     await h.clock.advance(30_000);
@@ -223,14 +225,21 @@ describe('members that come, go and miss something', () => {
 });
 
 describe('writes that are waited for', () => {
-  test('resolve with a majority, and reject without one', async () => {
+  test("refuse 'majority', and name the number to pass", async () => {
+    const { a } = await stores(1);
+    const write = () => a.set('k', 1, { acks: 'majority' as never });
+    expect(write).toThrow(code('ERR_OPTION', /pass 1 with three replicas and 2 with five/));
+    expect(a.get('k')).toBeUndefined();
+  });
+
+  test('resolve with enough acks, and reject without them', async () => {
     const { h, members, a, b } = await stores(3);
-    await h.within(a.set('k', 1, { acks: 'majority' }), 5000);
+    await h.within(a.set('k', 1, { acks: 1 }), 5000);
     await h.within(a.setOf('s').add('x', { acks: 2 }), 5000);
     expect(b.setOf('s').has('x')).toBe(true);
     await members[1]?.close();
     await members[2]?.close();
-    const late = a.set('k', 2, { acks: 'majority', timeoutMs: 2000 });
+    const late = a.set('k', 2, { acks: 1, timeoutMs: 2000 });
     await expect(h.within(late, 5000)).rejects.toEqual(code('ERR_TIMEOUT'));
     expect(a.get('k')).toBe(2);
     const waiting = a.set('k', 3, { acks: 1 });
@@ -331,8 +340,7 @@ describe('a storage', () => {
     a.set('k', 2);
     b.set('of b', 1);
     await h.clock.advance(200);
-    // And once whose disk it is.
-    expect(kept.map(({ put }) => put.size)).toEqual([2, 1]);
+    expect(kept.map(({ put }) => put.size)).toEqual([1, 1]);
     await a.close();
     const again = await storeOn(h, m0, { storage });
     expect(again.entries()).toEqual([
@@ -353,8 +361,8 @@ describe('a storage', () => {
     a.set('k', 1);
     a.set('l', 1);
     await h.clock.advance(100);
-    await a.close();
-    expect(logger.lines.at(-1)).toBe('error: isogossip: store "default" was closed with 2 unsaved changes');
+    await expect(a.close()).rejects.toEqual(code('ERR_STORAGE'));
+    expect(logger.lines).toContain('error: isogossip: store "default" was closed with 2 unsaved changes');
   });
 
   test('that fails is tried again, and loses nothing', async () => {
@@ -401,7 +409,7 @@ describe('a storage', () => {
     read();
     const b = await opening;
     await h.within(written, 5000);
-    expect([b.get('k'), kept.length]).toEqual([1, 1]);
+    expect([b.get('k'), kept.filter(({ put }) => put.has('r\0k')).length]).toEqual([1, 1]);
   });
 });
 

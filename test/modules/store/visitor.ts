@@ -1,4 +1,5 @@
 /** A server with a store, and a visitor's computer with its own clock, disk and connection, in virtual time. */
+
 import { createGateway, type Gateway } from '../../../src/gateway/gateway.js';
 import type { Clock } from '../../../src/index.js';
 import { defineRequest } from '../../../src/index.js';
@@ -10,6 +11,7 @@ import {
 } from '../../../src/modules/store/persistence.js';
 import { createStore, type StoreOptions } from '../../../src/modules/store/store.js';
 import { Harness, recorder } from '../../support/cluster-harness.js';
+import { EMPTY_COPY } from '../../support/saved-copy.js';
 
 export const MINUTE = 60_000;
 export const HOUR = 60 * MINUTE;
@@ -36,7 +38,7 @@ export async function visitor(errorMs: number) {
     expose: [READ, { store: 'default', write: true }],
   });
   member.handle(READ, ({ data }) => server.get(data) ?? null);
-  const saved: StoredChange[] = [];
+  const saved: StoredChange[] = [EMPTY_COPY];
   const owners: (StoreOwner | undefined)[] = [];
   const storage: StorePersistence = {
     async open(_, owner) {
@@ -49,21 +51,23 @@ export async function visitor(errorMs: number) {
   const logger = recorder();
 
   /** Loads a page, offline. @param isEarlier - its store uses the wall clock, as up to 0.5.0. */
-  async function load(isEarlier = false, options: StoreOptions = { storage }) {
+  async function load(isEarlier = false, options: StoreOptions = {}) {
     const gateways = new Map([[URL, undefined as unknown as Gateway]]);
     const leaf = await h.leaf(gateways, { clock: wall, logger });
-    const store = await createStore(leaf, { ...options, ...(isEarlier && { clock: { ...wall } }) });
+    const store = await createStore(leaf, { storage, ...options, ...(isEarlier && { clock: { ...wall } }) });
     const owner = owners.at(-1);
     return {
       leaf,
       store,
       read: (key: string) => leaf.request(member.id, READ, key, { timeoutMs: 20_000 }),
       /** The page returns from the back-forward cache, and reads the disk again. */
-      back: () => owner?.found(combined(saved)),
+      back: () => owner?.found(combined(saved), true),
       /** The same, with a disk that takes this long. */
       backSlowly(readMs: number) {
         const change = combined(saved);
-        const done = new Promise<void>((resolve) => h.clock.schedule(readMs, resolve)).then(() => owner?.found(change));
+        const done = new Promise<void>((resolve) => h.clock.schedule(readMs, resolve)).then(() =>
+          owner?.found(change, true),
+        );
         owner?.rereading?.(done);
       },
       /** The same, while another tab has the disk. */

@@ -34,7 +34,7 @@ export interface HistoryOptions {
   forgets?: boolean;
   /** Members that cannot be reached for so long are members no more. Default: at once when `forgets`, else never. */
   forgetMs?: number;
-  /** Processes crash and successors take their addresses. A majority write must reach over half of the nodes. */
+  /** Processes crash and successors take their addresses. */
   crashes?: boolean;
   /** All have a disk; otherwise by chance. */
   disks?: boolean;
@@ -54,14 +54,8 @@ export interface Place {
   member: string;
   /** The members that it knows, and since when each has been unreachable. */
   readonly knows: Map<string, number>;
-  /** Those of them that have left gracefully since the last check. */
-  readonly left: Map<string, string>;
   /** Its predecessors, which the others know to be gone because it has their address. */
   readonly former: string[];
-  /** When its process began. */
-  sinceMs: number;
-  /** It has reached a peer since its last start. */
-  met: boolean;
   /** A laptop that is closed: nothing reaches it, and it does nothing. */
   asleep: boolean;
   readonly hasDisk: boolean;
@@ -100,8 +94,6 @@ export class World {
   warnings = 0;
   /** Those of them about unconfirmed deletes. */
   discards = 0;
-  /** When the network was cut last. */
-  cutAtMs = 0;
   readonly places: Place[];
   readonly random: Random;
   readonly network: Network;
@@ -159,10 +151,7 @@ export class World {
       seen: new Map(),
       held: new Map(),
       knows: new Map(),
-      left: new Map(),
       former: [],
-      met: false,
-      sinceMs: 0,
       asleep: false,
       answer: undefined,
       synced: false,
@@ -189,7 +178,6 @@ export class World {
     const hex = () => this.random.uint32().toString(16).padStart(8, '0');
     const options: ReplicaOptions = {
       name: 's',
-      member: place.member,
       writer: hex() + hex(),
       random: () => this.random.unit(),
       limits: this.options.limits,
@@ -199,8 +187,6 @@ export class World {
     };
     place.replica = new (place.index === 0 ? this.options.released : Replica)(options);
     place.life++;
-    place.met = false;
-    place.sinceMs = this.nowMs;
     place.seen = new Map();
     if (!place.hasDisk) place.held = new Map();
     place.synced = false;
@@ -256,13 +242,10 @@ export class World {
       if (!alive.includes(member) && this.nowMs - sinceMs >= forgetMs) place.knows.delete(member);
     }
     for (const other of others)
-      if (alive.includes(other.member)) for (const one of other.former) place.left.set(one, other.member);
-    const isSeeking = alive.length === 0 && !place.met;
-    place.met ||= alive.length > 0;
+      if (alive.includes(other.member)) for (const one of other.former) place.knows.delete(one);
     const all = [...place.knows.keys()];
     const full = all.filter((one) => !this.options.full || one !== this.places.at(-1)?.member);
-    this.input(place, { type: 'members', alive, all, full, ended: new Map(place.left), isSeeking });
-    place.left.clear();
+    this.input(place, { type: 'members', alive, all, full });
   }
 
   /** All find out within a second what has changed. */
@@ -282,13 +265,13 @@ export class World {
     this.#rearm(place);
   }
 
-  /** A write of an application; `majority`: with acks. */
+  /** A write of an application; `majority`: it waits until over half of the places have it. */
   write(place: Place, write: Write, majority = false): void {
     const { replica, life } = place;
     if (!replica || place.asleep || place.pausedUntilMs > this.nowMs) return;
     this.counts.writes++;
     const ref = ++this.#refs;
-    const wanted = majority ? ({ acks: 'majority', timeoutMs: 3000, ref } as const) : undefined;
+    const wanted = majority ? { acks: Math.floor(this.places.length / 2), timeoutMs: 3000, ref } : undefined;
     let effects: Effect[];
     try {
       effects = replica.handle({ type: 'write', write, wanted }, this.nowMs, this.clock(place));
@@ -364,7 +347,7 @@ export class World {
         if (effect.error || !waiting) return;
         this.counts.acked++;
         this.#acked.push(...waiting.cells);
-        if (this.options.crashes) for (const cell of waiting.cells) this.#checkMajority(place, cell);
+        if (this.options.crashes) for (const cell of waiting.cells) this.#checkMajority(cell);
         return;
       }
       case 'warn':
@@ -376,10 +359,8 @@ export class World {
     }
   }
 
-  /** What counts as written is at more than half of all places, unless none who is reached knew the others before they were cut off. */
-  #checkMajority(place: Place, cell: EntryData): void {
-    const reached = this.places.filter((one) => one === place || this.reaches(place, one));
-    if (reached.every(({ sinceMs }) => sinceMs >= this.cutAtMs)) return;
+  /** What counts as written is at more than half of all places. */
+  #checkMajority(cell: EntryData): void {
     const id = idOf(cell);
     const having = this.places.filter(({ held, seen, replica }) => {
       // It never had the entry, but already counts it as deleted.

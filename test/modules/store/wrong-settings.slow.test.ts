@@ -5,7 +5,7 @@ import { json } from '../../../src/codec/json.js';
 import type { Cluster, ClusterOptions, Transport } from '../../../src/index.js';
 // Loaded now, because virtual time does not wait for an import.
 import '../../../src/modules/admin/agent.js';
-import { createStore } from '../../../src/modules/store/store.js';
+import { createStore, type Store } from '../../../src/modules/store/store.js';
 import { code, Harness } from '../../support/cluster-harness.js';
 
 type Options = Partial<ClusterOptions>;
@@ -57,7 +57,12 @@ describe.each(Object.entries(SEEDS))('with %s as seed', (_, pick) => {
         running.add(addresses[i] as string);
         const member = await h.member({ cipher: keys(1), clusterName: 'shop', join, transport, ...options() });
         member.closed.addEventListener('abort', () => running.delete(member.address));
-        all.push(Object.assign(member, { store: await createStore(member) }));
+        const replica = Object.assign(member, { store: undefined as Store | undefined, error: undefined as unknown });
+        createStore(member).then(
+          (store) => Object.assign(replica, { store }),
+          (error) => Object.assign(replica, { error }),
+        );
+        all.push(replica);
       }
       return all;
     };
@@ -69,42 +74,56 @@ describe.each(Object.entries(SEEDS))('with %s as seed', (_, pick) => {
     };
     const startOld = async (options?: () => Options) => {
       const [old] = await start(1, options);
-      await old?.store.set('order', 'paid');
+      await h.until(() => old?.store !== undefined, 6000);
+      await old?.store?.set('order', 'paid');
       await h.clock.advance(20_000);
       return old as Cluster;
     };
-    const allReady = (all: Cluster[], ms: number) => h.until(() => !ready(all).includes(false), ms);
-    return { h, start, startOld, stays, allReady };
+    type Replicas = Awaited<ReturnType<typeof start>>;
+    const allReady = (all: Replicas, ms: number) =>
+      h.until(() => all.every((one) => one.store && one.health().ready), ms);
+    /** Each is unready until `createStore` has rejected. @returns the errors. */
+    const refusals = async (all: Replicas) => {
+      await h.until(() => {
+        expect(all.filter((one) => !one.error && one.health().ready)).toEqual([]);
+        return all.every(({ error }) => error);
+      }, 10_000);
+      return all.map(({ error }) => error);
+    };
+    return { h, start, startOld, stays, allReady, refusals };
   }
 
-  test.each(WRONG)('two with a wrong %s wait for the old one', async (_, options, reason) => {
-    const { h, start, startOld, stays, allReady } = deployment();
+  test.each(WRONG)('two with a wrong %s get no store', async (_, options, reason) => {
+    const { start, startOld, refusals } = deployment();
     const old = await startOld();
     const added = await start(2, options);
-    const loaded = added.map(({ store }) => store.whenReady().catch((error) => error));
-    await stays(80_000, added, false);
-    expect(await Promise.all(loaded)).toEqual(added.map(() => code('ERR_JOIN_REJECTED', reason)));
+    expect(await refusals(added)).toEqual(added.map(() => code('ERR_JOIN_REJECTED', reason)));
     expect(added[0]?.members()).toHaveLength(2);
-    expect(added[0]?.health().reasons.join()).toMatch(reason);
     expect(old.health().ready).toBe(true);
-    await h.within(old.leave(), 10_000);
-    await allReady(added, 20_000);
   });
 
-  test('two with a wrong name wait behind a slow seed', async () => {
-    const { start, startOld, stays } = deployment(1000);
+  test('two with a wrong name never serve behind a slow seed', async () => {
+    const { h, start, startOld } = deployment(1000);
     await startOld();
-    await stays(40_000, await start(2, () => ({ clusterName: 'typo' })), false);
+    const added = await start(2, () => ({ clusterName: 'typo' }));
+    for (let passed = 0; passed < 40_000; passed += 100) {
+      expect(added.filter((one) => !one.error && one.health().ready)).toEqual([]);
+      await h.clock.advance(100);
+    }
   });
 
   test.each(WRONG)('a right one is admitted beside a wrong %s', async (_, options) => {
-    const { h, start, startOld, allReady } = deployment();
+    const { h, start, startOld } = deployment();
     await startOld();
     await start(2, options);
     await h.clock.advance(20_000);
-    const added = await start(1);
-    await allReady(added, 60_000);
-    expect(added[0]?.store.get('order')).toBe('paid');
+    const [added] = await start(1);
+    await h.until(() => !!(added?.store ?? added?.error), 60_000);
+    // A balancer may lead it only to the wrong ones at first.
+    if (added?.error) expect([pick !== undefined, added.error]).toEqual([true, code('ERR_JOIN_REJECTED')]);
+    await h.until(() => added?.members().length === 2, 60_000);
+    const store = added?.store ?? (await h.within(createStore(added as Cluster), 10_000));
+    expect(store.get('order')).toBe('paid');
   });
 
   test.each([1, 3])('a first deployment of %i becomes ready', async (count) => {
@@ -120,7 +139,7 @@ describe.each(Object.entries(SEEDS))('with %s as seed', (_, pick) => {
     await startOld(() => ({ cipher: keys(1, 2) }));
     const green = await start(3, () => ({ cipher: keys(2, 1) }));
     await allReady(green, 5000);
-    expect(green.map(({ store }) => store.get('order'))).toEqual(['paid', 'paid', 'paid']);
+    expect(green.map(({ store }) => store?.get('order'))).toEqual(['paid', 'paid', 'paid']);
   });
 
   test('replicas that acceptVersion keeps apart become ready', async () => {

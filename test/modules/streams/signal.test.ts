@@ -2,7 +2,7 @@
 import { getEventListeners } from 'node:events';
 import { expect, test } from 'vitest';
 import { clientStreams } from '../../../src/client/index.js';
-import { defineRequest, RequestError } from '../../../src/index.js';
+import { RequestError } from '../../../src/index.js';
 import { createGroup } from '../../../src/modules/group/index.js';
 import { createStreams, type StreamHandler } from '../../../src/modules/streams/index.js';
 import { collect, custom, numbers, streamWorld } from '../../client/streams-world.js';
@@ -81,15 +81,13 @@ test('a stream that ends, fails or is cancelled stops listening', async () => {
 async function relay(handler: StreamHandler<unknown, unknown>) {
   const w = await streamWorld(1);
   const { cluster } = w.servers[0];
-  const findWorker = defineRequest<null, string>('findWorker', { idempotent: true });
   const worker = await w.h.member({ tags: ['models'] });
-  worker.handle(findWorker, () => worker.id);
   createStreams(worker).handle(custom, handler);
   await w.wait(worker.join(cluster.address));
   const workers = createGroup(cluster, { tag: 'models' });
   w.at(0).handle(custom, async function* ({ data, from, signal }) {
-    const member = await workers.requestAny(findWorker, null, { waitMs: 10_000, signal });
-    yield* await w.at(0).open(custom, data, { member, user: from.user, scope: from.scope, signal });
+    const { user, scope } = from;
+    yield* await w.at(0).open(custom, data, { group: workers, waitMs: 10_000, user, scope, signal });
   });
   return { w, streams: clientStreams(w.client('ada')) };
 }

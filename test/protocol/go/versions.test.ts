@@ -33,7 +33,7 @@ describe.each(VERSIONS)('a Go peer of %s', (version) => {
     expect(suspects).toEqual([]);
     // The peer would use newer formats with any member that announced support for them.
     expect([go, other].flatMap(({ able }) => [...able]).filter((id) => id === member.id || id === leaf.id)).toEqual([]);
-    expect(go.able.has(other.id)).toBe(version === '0.31');
+    expect(go.able.has(other.id)).toBe(version !== '0.12');
     // Its leave is accepted although its clock is behind ours.
     go.leave();
     await harness.until(() => member.member(go.id)?.state === 'leaving', 1000);

@@ -92,10 +92,14 @@ test('a member takes no more heap after being gossiped', () => {
 
 test('metadata costs its values and no hidden class', () => {
   const metadataOf = (n: number) => ({ name: `m${n}`, load: n + 0.5 });
-  const kept = [];
-  const before = heapBytes();
-  for (let n = 0; n < MEMBERS; n++) kept.push(codec.decode(codec.encode(metadataOf(n))));
-  const alone = (heapBytes() - before) / kept.length;
+  const bytesAlone = () => {
+    const kept = [];
+    const before = heapBytes();
+    for (let n = 0; n < MEMBERS; n++) kept.push(codec.decode(codec.encode(metadataOf(n))));
+    return (heapBytes() - before) / kept.length;
+  };
+  // The first run is too low, because V8 also frees what the earlier tests have left. So take the median.
+  const alone = [bytesAlone(), bytesAlone(), bytesAlone()].sort((a, b) => a - b)[1] as number;
   assert.isAtMost(
     least(() => bytesPerMember(metadataOf)),
     300 + alone,

@@ -77,6 +77,30 @@ describe('table', () => {
     expect(counted).toEqual(['membersOverLimit']);
   });
 
+  test('evicts only a member of the same kind', () => {
+    const { members, counted } = withTable(0, [1], { membersMax: 2 });
+    const add = (n: number, isLeaf: boolean) => members.merge(recordOf(n, isLeaf ? { via: idOf(0) } : {}), idOf(0));
+    const kill = (n: number) => members.mergeState(members.get(idOf(n)) as MemberRow, hlcAt(0), 'dead', idOf(0));
+    const room = () => [members.hasRoom('server'), members.hasRoom('leaf')];
+    for (const n of [2, 3]) add(n, true);
+    kill(1);
+    expect([room(), add(4, true)]).toEqual([[true, false], undefined]);
+    kill(2);
+    add(5, false);
+    expect([room(), add(6, false)]).toEqual([[false, true], undefined]);
+    add(7, true);
+    expect([...members.all()].map(({ address }) => address)).toEqual(['m0', 'm3', 'm5', 'm7']);
+    expect(counted).toEqual(['membersOverLimit', 'membersOverLimit']);
+  });
+
+  test('a member that changes its kind needs a place', () => {
+    const { members } = withTable(0, [1, 2], { membersMax: 3 });
+    const asLeaf = (n: number) => members.merge(recordOf(n, { via: idOf(0), version: hlcAt(5) }), idOf(n));
+    for (const n of [3, 4, 1, 2]) asLeaf(n);
+    expect([1, 2].map((n) => members.get(idOf(n))?.via)).toEqual([idOf(0), undefined]);
+    expect([members.hasRoom('server'), members.hasRoom('leaf')]).toEqual([true, false]);
+  });
+
   test('indexes departed and dead members until they return', () => {
     const { members } = withTable(0, [1, 2, 3, 4]);
     const say = (n: number, state: MemberState, ms = 0) =>
@@ -228,7 +252,7 @@ describe('contacts', () => {
     const { context, contacts: one } = contacts();
     for (const [change, reason] of [
       [{ applicationVersion: 'old' }, 'too old'],
-      [{ revision: 6 }, 'the joining member runs isogossip before 0.9.0; upgrade it'],
+      [{ revision: 6 }, 'the joining member runs isogossip before 0.10.0; upgrade it'],
       [{ protocolVersion: 2 }, 'incompatible protocol version: 2 != 1'],
       [{ cluster: { name: 'b', acceptUnnamed: false } }, 'cluster "b" does not accept members without a clusterName'],
       [{ metadata: undefined, metadataBytes: 5 }, expect.stringContaining('codec')],

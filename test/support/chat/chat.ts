@@ -95,7 +95,7 @@ export class Visitor {
     return this.#request('look') as Promise<Look>;
   }
 
-  async save(key: string, acks?: number | 'majority'): Promise<void> {
+  async save(key: string, acks?: number): Promise<void> {
     await this.#request('save', { key, acks });
   }
 

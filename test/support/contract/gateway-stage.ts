@@ -136,7 +136,7 @@ function teach(
   puppet.handle(command, async ({ data: what, from: { id } }) => {
     switch (what.do) {
       case 'broadcast':
-        puppet.broadcast(chat, what.text, { tag: what.tag ?? '', reliable: true });
+        puppet.broadcast(chat, what.text, { ...(what.tag && { tag: what.tag }), reliable: true });
         return null;
       case 'send':
         await puppet.send(id, chat, what.text, { reliable: true });

@@ -172,7 +172,7 @@ export function gatewayContract({ test, assert }: TestApi, kind: GatewayKind): v
     b.on(chat, ({ data, tag }) => atB.push(data + tag));
     for (const tag of ['a', 'b', '']) await cast.tell(a, { do: 'broadcast', text: 'from the puppet', tag });
     await cast.until('what the puppet said', () => atA.length >= 2 && atB.length >= 2);
-    for (const tag of ['a', 'b', 'server', '']) a.broadcast(chat, 'from a', { tag });
+    for (const tag of ['a', 'b', 'server', '']) a.broadcast(chat, 'from a', tag ? { tag } : {});
     await cast.until('what a said', () => atB.includes('from a'));
     assert.deepEqual(atA, ['from the puppeta', 'from the puppet']);
     assert.deepEqual(atB, ['from the puppetb', 'from the puppet', 'from ab', 'from a']);

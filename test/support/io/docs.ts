@@ -39,7 +39,7 @@ export interface Block {
 
 /** Whether code needs a package that `npm test` does not install. The framework and browser suites check such code. */
 export const usesFramework = (code: string): boolean =>
-  /(from |import\(|require\()'((isogossip\/)?(socket\.io|react)|ai'|jose'|zod'|@hono\/bun'|express-session'|vue|svelte|jest-|next\/|@\/|@nestjs\/|@jest\/)/.test(
+  /(from |import\(|require\()'((isogossip\/)?(socket\.io|react)|ai'|jose'|fastify'|zod'|@hono\/bun'|express-session'|vue|svelte|jest-|next\/|@\/|@nestjs\/|@jest\/)/.test(
     code,
   );
 

@@ -25,3 +25,11 @@ export async function change(store: Store): Promise<void> {
   await store.map('user').set('name', 'Grace');
   await store.flush();
 }
+
+/** Reads a leaf's store, may then change it, and closes it. */
+export async function readCopy(store: Store, changes: boolean) {
+  const read = { entries: entriesOf(store), content: contentOf(store) };
+  if (changes) await change(store);
+  await store.close();
+  return read;
+}

@@ -37,7 +37,7 @@ sample('distant replicas meet again after silent listeners', 2, (seed) =>
   }),
 );
 
-/** Stores are in memory, and majority writes count killed replicas, so their workload allows one crash. */
+/** Stores are in memory, and a confirmed write is on two servers, so their workload allows one crash. */
 const { crash, gracefulUpdate } = CHANGES;
 sample('relayed traffic arrives or is reported', 2, (seed) =>
   runOnRelay(seed, (site) => randomFaults(site, [crash, gracefulUpdate])),

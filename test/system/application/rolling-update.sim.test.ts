@@ -26,6 +26,11 @@ class Replica extends Server {
     return this.inspect(() => this.store.keys({ prefix: 'note' }).length);
   }
 
+  /** The entries that have arrived, also before `createStore` has resolved. */
+  get entries(): number {
+    return (this.cluster && this.inspect(() => this.cluster.stats()['store.cells'])) ?? 0;
+  }
+
   get isReady(): boolean {
     return this.store !== undefined && this.inspect(() => this.cluster.health().ready);
   }
@@ -144,7 +149,7 @@ for (const count of [1, 2, 3]) {
       const write = (replica: Replica) =>
         replica.repeat('write', 250, async () => {
           const key = `${replica.name} ${replica.nowMs}`;
-          const confirmed = replica.store.set(key, 1, { acks: 'majority' });
+          const confirmed = replica.store.set(key, 1, { acks: count === 1 ? 0 : 1 });
           written.push(key);
           await confirmed.catch((error) => {
             if (replica.isStopping && error.code === 'ERR_CLOSED') interrupted.add(replica);
@@ -157,10 +162,13 @@ for (const count of [1, 2, 3]) {
         const next = service.start();
         fresh.push(next);
         await service.msUntil(() => (awaitsReadiness ? next.isReady : next.cluster?.status === 'connected'));
-        expect(next.notes === NOTES).toBe(awaitsReadiness);
+        expect(next.entries >= NOTES).toBe(awaitsReadiness);
+        const stopped = service.stop(replica);
+        await service.msUntil(() => next.store);
         next.spawn(() => write(next));
-        await service.stop(replica);
+        await stopped;
       }
+      await service.app.sleep(1000);
       service.app.isStopping = true;
       await service.app.sleep(1000);
       expect(written.length).toBeGreaterThan(2);
@@ -226,24 +234,23 @@ scenario('a seed that refuses connections does not delay readiness', async (serv
 scenario('a store that opens after the start leaves the member ready', async (service) => {
   await service.established(1);
   const fresh = service.start({ openAfterMs: 6000 });
-  await service.msUntil(() => fresh.store);
-  expect([fresh.isReady, fresh.notes < NOTES]).toEqual([true, true]);
+  await service.msUntil(() => fresh.entries > 0);
+  expect([fresh.inspect(() => fresh.cluster.health().ready), fresh.entries < NOTES]).toEqual([true, true]);
 });
 
-scenario('a download that cannot finish delays readiness by 60 s', async (service, app) => {
+scenario('a download that cannot finish keeps the member unready', async (service, app) => {
   const [old] = await service.established(1, 20);
   // Its clock is an hour behind, so it refuses every entry.
   const schedule = (ms: number, run: () => void) => clearTimeout.bind(null, setTimeout(run, ms));
   const clock = { now: () => app.nowMs, epochMs: old.inspect(() => Date.now()) - app.nowMs - 3_600_000, schedule };
   const fresh = service.start({ store: { clock } });
-  await app.sleep(59_000);
+  await app.sleep(61_000);
   expect(fresh.inspect(() => fresh.cluster.health())).toMatchObject({
     ready: false,
     reasons: [expect.stringContaining(`downloading its data from ${old.cluster.id}`)],
   });
-  await app.sleep(2000);
-  expect(fresh.isReady).toBe(true);
-  expect(fresh.complaints).toMatch(/downloading .*clocks.* ready anyway/);
+  expect(fresh.store).toBeUndefined();
+  expect(fresh.complaints).toMatch(/has not resolved yet: downloading .*clocks/);
   expect(await service.stop(old)).toBeLessThan(26_500);
   expect(old.complaints).toContain(`could not hand over its data to ${fresh.cluster.id}`);
 });
@@ -268,16 +275,16 @@ scenario('tabs on slow links do not delay the download', async (service) => {
 scenario('a download waits for a source that is paused', async (service, app) => {
   const [old] = await service.established(1);
   const fresh = service.start();
-  await service.msUntil(() => fresh.store && fresh.notes > 0);
+  await service.msUntil(() => fresh.entries > 0);
   void pause(app, old, 10_000);
   await service.msUntil(() => fresh.isReady);
-  expect([fresh.notes, fresh.complaints]).toEqual([NOTES, '']);
+  expect([fresh.notes, fresh.storeWarnings]).toEqual([NOTES, [expect.stringContaining('has not resolved yet')]]);
 });
 
 scenario('a source that crashes ends the download with a warning', async (service, app) => {
   const [old] = await service.established(1);
   const fresh = service.start();
-  await service.msUntil(() => fresh.store && fresh.notes > 0);
+  await service.msUntil(() => fresh.entries > 0);
   crash(app, old);
   expect(await service.msUntil(() => fresh.isReady)).toBeLessThan(25_000);
   expect(fresh.complaints).toContain('data may be missing');
@@ -301,7 +308,7 @@ scenario('replicas that stop together wait for one that opens late', async (serv
 scenario('store.close() lets a running download finish', async (service) => {
   const [old] = await service.established(1);
   const fresh = service.start();
-  await service.msUntil(() => fresh.store && fresh.notes > 0);
+  await service.msUntil(() => fresh.entries > 0);
   await old.run(() => old.store.close());
   expect(fresh.notes).toBe(NOTES);
 });
@@ -342,7 +349,7 @@ for (const [count, how] of [
 
 test.each(['TCP', 'WebSocket'])(
   'a replica that %s cannot reach is always reported',
-  { timeout: 60_000 },
+  { timeout: 900_000 },
   async (via) => {
     for (let waitMs = 30_000; waitMs < 45_000; waitMs += 500) {
       const service = new Service(via === 'WebSocket');

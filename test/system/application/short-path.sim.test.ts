@@ -30,6 +30,9 @@ const REQUESTS = [
   defineRequest<Data, Data>(200),
   defineRequest<Data, Data>('checked', { request: schema }),
 ];
+/** Senders have no schema, so that invalid data reaches the receiver's. */
+const SENT_MESSAGES = MESSAGES.with(2, defineMessage<Data>('checked'));
+const SENT_REQUESTS = REQUESTS.with(2, defineRequest<Data, Data>('checked'));
 const inner = defineRequest<number, number>('inner');
 const unhandled = defineRequest<Data, Data>('unhandled');
 const news = defineMessage<number>('news');
@@ -105,7 +108,10 @@ async function observe(seed: number, hasShortPath: boolean) {
   function draw(from: Server, to: Server, how = oneOf(HOWS), isRequest = oneOf([true, false]), size = oneOf(SIZES)) {
     const data: Data = { n: calls++, how, text: 'x'.repeat(size) };
     senderByContext.set(`call ${data.n}`, from.name);
-    const [message, request] = [oneOf(MESSAGES), oneOf(how === 'soon' ? [...REQUESTS, unhandled] : REQUESTS)];
+    const [message, request] = [
+      oneOf(SENT_MESSAGES),
+      oneOf(how === 'soon' ? [...SENT_REQUESTS, unhandled] : SENT_REQUESTS),
+    ];
     const ending = how === 'never' ? oneOf(['timeout', 'abort']) : oneOf(['signal', 'nothing']);
     const limitMs = oneOf([40, 40, 300, 1200]);
     const call = () => {

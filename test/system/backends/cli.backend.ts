@@ -106,11 +106,10 @@ test('doctor and dashboard follow an update, a crash and an outage', SLOW, async
   await showsReplicas();
   expect((await expectHealthy(site)).notes).toBeUndefined();
 
-  const { id: crashed, program } = replicas[0];
-  program.kill();
+  replicas[0].program.kill();
   replicas[0] = await site.start();
   await showsReplicas();
-  expect((await expectHealthy(site)).notes).toEqual([expect.stringContaining(`isogossip forget ${crashed}`)]);
+  expect((await expectHealthy(site)).notes).toBeUndefined();
 
   await database.stop();
   const named = /cannot use the backend redis:\/\/127.0.0.1:\d+: .*ECONNREFUSED.*Check that/;

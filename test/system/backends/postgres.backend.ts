@@ -104,6 +104,11 @@ test('settings that lose commits cause a warning', async () => {
     /^Postgres has synchronous_commit=off/,
   );
   expect(await check(plain.url)).toBe('Postgres has fsync=off. Set it to on');
+  const neon = `${plain.url}?options=-c%20neon.timeline_id%3D0123abcd`;
+  expect(await check(neon)).toBeUndefined();
+  expect(await check(`${neon}%20-c%20synchronous_commit%3Doff`)).toBe(
+    'Postgres has synchronous_commit=off. Set it to on',
+  );
   const { role, adminUrl } = await createDatabase();
   await plain.sql(`alter database ${role} set synchronous_commit = off`);
   await createStore(await start(adminUrl, 'shop'), { durable: true });

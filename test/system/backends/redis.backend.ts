@@ -200,6 +200,20 @@ test.each([
   expect(database.losses).toEqual([]);
 });
 
+test('a Redis that forbids CONFIG gets other advice', async () => {
+  const server = await start({ args: ['--appendonly', 'no', '--rename-command', 'CONFIG', ''] });
+  const { cause } = (await (await connect(server.url)).checkSaving(4000)) ?? {};
+  expect(cause).toMatch(/provider's settings.*Postgres/);
+  expect(cause).not.toContain('CONFIG');
+});
+
+test('a Redis that forbids only CONFIG SET gets that advice too', async () => {
+  const server = await start({ args: ['--appendonly', 'no'] });
+  await server.call('acl', 'setuser', 'default', '-config|set');
+  const { cause } = (await (await connect(server.url)).checkSaving(4000)) ?? {};
+  expect(cause).toMatch(/provider's settings.*Postgres/);
+});
+
 test("the guide's settings cause no warning, and survive a kill", async () => {
   const command = commandsOf('docs/guide/backend.md').find((line) => line.startsWith('redis-server')) ?? '';
   const server = await start({ args: command.split(' ').slice(1) });

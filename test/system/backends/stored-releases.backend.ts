@@ -28,7 +28,7 @@ beforeAll(async () => {
 afterAll(() => server.close());
 
 /** @returns the URL of a new backend with the fixture's data. */
-async function restore(commit: string, name: string): Promise<string> {
+async function restore(commit: string, name: string, redisArgs: string[] = []): Promise<string> {
   if (name === 'files') {
     const folder = mkdtempSync(join(tmpdir(), 'isogossip-'));
     onTestFinished(() => rmSync(folder, { recursive: true }));
@@ -39,7 +39,7 @@ async function restore(commit: string, name: string): Promise<string> {
     return `file:${folder}`;
   }
   if (name === 'redis') {
-    const redis = await startRedis();
+    const redis = await startRedis({ args: redisArgs });
     onTestFinished(redis.close);
     for (const [key, hash] of Object.entries(jsonFixture<Record<string, object>>(commit, 'redis.json.gz'))) {
       await redis.call('hset', key, ...Object.entries(hash).flat());
@@ -52,7 +52,7 @@ async function restore(commit: string, name: string): Promise<string> {
   return server.urlOf('postgres', database);
 }
 
-const WITH_LOGS = ['a3e44640', '361a4d9c'].flatMap((commit) =>
+const WITH_LOGS = ['a3e44640', '361a4d9c', 'adfc424c'].flatMap((commit) =>
   ['postgres', 'postgres-public', 'redis', 'files'].map((name) => [commit, name] as const),
 );
 const WITHOUT_LOGS = ['postgres-public', 'redis', 'files'].map((name) => ['39f1671c', name] as const);
@@ -69,6 +69,13 @@ test.each([...WITHOUT_LOGS, ...WITH_LOGS])('records of %s open whole: %s', async
     written = await takeLock(locks, written);
     await cluster.close();
   }
+});
+
+test('a record of adfc424c from a Redis snapshot is outdated', async () => {
+  const database = await connect(await restore('adfc424c', 'redis', ['--appendonly', 'no']), 'shop');
+  const hashes = jsonFixture<Record<string, { value: string }>>('adfc424c', 'redis.json.gz');
+  const value = hashes['isogossip:shop:record:locks/locks']?.value;
+  expect(await database.read('locks/locks', undefined)).toMatchObject({ value, isOutdated: true });
 });
 
 test.each(WITH_LOGS)('a durable log of %s opens whole: %s', async (commit, name) => {

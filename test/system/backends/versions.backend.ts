@@ -23,8 +23,8 @@ function declare(released: Version): void {
       { name, first: released, second: today, savesGrant: true },
       { name, first: today, second: released, savesGrant: true },
     ]),
-    // Two replicas of the previous release would both hold the lock here.
     { name: 'Redis with a snapshot', first: released, second: today, savesGrant: false } as const,
+    { name: 'Redis with a snapshot', first: today, second: released, savesGrant: false } as const,
     { name: 'Redis with a snapshot', first: today, second: today, savesGrant: false } as const,
   ];
   test.concurrent.for(restarts)(

@@ -66,6 +66,10 @@ async function open(
 const panel = (page: Page, name: string) => page.getByRole('region', { name }).textContent();
 const names = (page: Page) =>
   page.locator('#rows th').evaluateAll((all) => all.map((th) => th.firstChild?.textContent));
+const boxes = (page: Page, selector: string) =>
+  page.locator(selector).evaluateAll((all) => all.map((one) => one.getBoundingClientRect().toJSON() as DOMRect));
+const overlaps = (a: DOMRect, b: DOMRect) =>
+  a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
 const few = () => [
   member(0),
   member(1, { state: 'suspect' }),
@@ -146,7 +150,7 @@ test('dead servers stand out, and three findings are visible', async () => {
   );
   await page.locator('#findings').getByText('request "price" failed').waitFor();
   await page.locator('#rows').getByText('api-2').waitFor();
-  expect(await page.locator('#totals dd.dead').first().locator('..').textContent()).toBe('Dead1');
+  expect(await page.locator('#totals dd.dead').first().locator('..').textContent()).toBe('Dead servers1');
   expect(await page.locator('#rows td.dead').count()).toBe(1);
   expect((await page.locator('#picture .name').allTextContents()).sort()).toEqual(['api-0', 'api-1', 'api-2']);
   expect(await page.locator('#doctor .scroll').evaluate((one) => one.scrollHeight - one.clientHeight)).toBe(0);
@@ -154,7 +158,9 @@ test('dead servers stand out, and three findings are visible', async () => {
 
 test('plots rates, and shows why its data is stale', async () => {
   const { page, data, app, server } = await open(few());
-  await expect.poll(() => panel(page, 'Cluster traffic'), SOON).toMatch(/direct [1-9]/);
+  await expect
+    .poll(() => panel(page, 'Cluster traffic'), SOON)
+    .toMatch(/internal [1-9].*Broadcasts\/ssent [\d.]+received [1-9]/);
   expect(await page.locator('.curve').first().getAttribute('d')).toMatch(/^M\d/);
 
   data.before = () => Promise.reject(new Error('no member responded'));
@@ -218,14 +224,18 @@ test.each([
   const { page } = await open(members, message, { viewport: { width, height: 900 } });
   await page.getByText(String(TOKEN)).waitFor();
   await page.locator('#events').getByText('checkout-7d9f8b6c5-x0kq2 joined').waitFor();
-  const boxes = (selector: string) =>
-    page.locator(selector).evaluateAll((all) => all.map((one) => one.getBoundingClientRect().toJSON() as DOMRect));
-  const labels = await boxes('#picture .name');
+  const labels = await boxes(page, '#picture .name');
   expect(labels).toHaveLength(count);
-  const overlaps = (a: DOMRect, b: DOMRect) =>
-    a.left < b.right && b.left < a.right && a.top < b.bottom && b.top < a.bottom;
   expect(labels.filter((a) => labels.some((b) => a !== b && overlaps(a, b)))).toEqual([]);
   expect(await page.locator('#leases').evaluate((one) => one.scrollWidth - one.clientWidth)).toBe(0);
+});
+
+test('a tab on the lowest gateway covers no label', async () => {
+  const members = [member(0), member(1), member(2), member(3, { via: member(2).id })];
+  const { page } = await open(members, 'nightly', { viewport: { width: 1280, height: 800 } });
+  const [bodies, labels] = [await boxes(page, '#picture .body'), await boxes(page, '#picture :is(.name, .word)')];
+  expect(bodies).toHaveLength(4);
+  expect(labels.filter((label) => bodies.some((body) => overlaps(label, body)))).toEqual([]);
 });
 
 test('keeps the licenses of the bundled libraries', () => {

@@ -190,7 +190,7 @@ test('a private message to a reloaded tab goes to nobody', async () => {
     await receiver.getByLabel('Name').fill('Confidant');
     await receiver.getByLabel('Name').press('Enter');
     const [to, message] = [sender.getByLabel('To', { exact: true }), sender.getByLabel('Message')];
-    await to.selectOption({ label: 'Confidant' });
+    await to.selectOption({ label: 'Confidant (private)' });
     await message.fill('a secret');
     await receiver.reload();
 
@@ -227,7 +227,7 @@ test('two tabs with one name are different receivers', async () => {
       await tab.getByLabel('Name').press('Enter');
     }
     const label = (await second.getByText(/^You are Twin #/).innerText()).slice('You are '.length, -1);
-    await sender.getByLabel('To', { exact: true }).selectOption({ label });
+    await sender.getByLabel('To', { exact: true }).selectOption({ label: `${label} (private)` });
     await sender.getByLabel('Message').fill('for the second');
     await sender.getByLabel('Message').press('Enter');
     await second.getByRole('log', { name: 'Chat' }).getByText('for the second').waitFor();
@@ -281,7 +281,7 @@ test('a message that fails stays marked in the chat', async () => {
   try {
     const tab = await browser.newPage({ reducedMotion: 'reduce' });
     await tab.goto(page.url);
-    await tab.getByLabel('To', { exact: true }).selectOption({ label: 'Cleo' });
+    await tab.getByLabel('To', { exact: true }).selectOption({ label: 'Cleo (private)' });
     await tab.getByLabel('Message').fill('too late');
     (cleo.child as ChildProcess | undefined)?.kill('SIGSTOP');
     await tab.getByLabel('Message').press('Enter');
@@ -301,15 +301,26 @@ test('a message that fails stays marked in the chat', async () => {
 test('without a gateway, the page restarts one and shows the end', async () => {
   const browser = await browsers.chromium();
   try {
-    const tab = await browser.newPage({ reducedMotion: 'reduce' });
+    const tab = await browser.newPage({ reducedMotion: 'reduce', viewport: { width: 1280, height: 800 } });
     await tab.goto(page.url);
     await tab.getByText('Connected via').waitFor();
+    await tab.getByRole('button', { name: 'Ask Ada', disabled: false }).focus();
     for (const member of members.running()) if (member.gateway) members.kill(member);
     await tab.getByText('No gateway is running').waitFor();
+    await tab.getByRole('button', { name: 'Ask Ada', disabled: true }).and(tab.locator(':focus')).waitFor();
     await tab.getByRole('button', { name: 'Restart Ada' }).click();
     await tab.getByRole('button', { name: 'Kill Ada' }).waitFor();
     await tab.getByText('Connected via Ada').waitFor();
     await tab.getByText(/^Nobody leads.* Restart Ben/).waitFor();
+    // The tabs of earlier tests may still be listed, so this gives the list exactly five rows.
+    const hidden = await tab.locator('#members').evaluate((list) => {
+      const rows = [...list.children];
+      list.replaceChildren(...Array.from({ length: 5 }, () => (rows[0] as Element).cloneNode(true)));
+      const overflows = [list, list.parentElement as Element].map((one) => one.scrollHeight - one.clientHeight);
+      list.replaceChildren(...rows);
+      return overflows;
+    });
+    expect(hidden).toEqual([0, 0]);
     page.close();
     await tab.getByRole('status').getByText('The demo has ended').waitFor();
     await tab.getByLabel('Message').fill('anybody there?');

@@ -62,7 +62,7 @@ test('leaves join, chat, send requests and leave', async () => {
   const nameOf = async (page: Page) => (await page.getByRole('status').innerText()).slice('I am guest '.length);
   const [foxName, owlName] = [await nameOf(fox), await nameOf(owl)];
   const bundledName = await bundled.getByLabel('My name').inputValue();
-  for (const name of ['server', foxName, owlName, bundledName]) {
+  for (const name of ['server', `guest ${foxName}`, `guest ${owlName}`, `guest ${bundledName}`]) {
     for (const page of [fox, owl]) await sees(read(page, 'Members'), new RegExp(`^${name}: alive$`, 'm'));
     await expect.poll(() => server.lines, { timeout: SEE_MS }).toContain(`${bundledName} is here`);
   }
@@ -78,7 +78,7 @@ test('leaves join, chat, send requests and leave', async () => {
 
   await bundled.getByLabel('My name').fill('Badger');
   await bundled.getByLabel('My name').press('Enter');
-  await sees(read(fox, 'Members'), /^Badger: alive$/m);
+  await sees(read(fox, 'Members'), /^guest Badger: alive$/m);
 
   await owl.close({ runBeforeUnload: true });
   await sees(read(fox, 'Members'), new RegExp(`^(?!.*${owlName}: alive)`, 's'));
@@ -106,14 +106,27 @@ test('clients count each other and share notes', async () => {
   expect(objections).toEqual([]);
 });
 
+test('a client that closes before it connects throws nothing', async () => {
+  const page = await open('about:blank');
+  await page.routeWebSocket(/gossip/, () => {});
+  await page.goto(server.lines[0] ?? '');
+  await page.evaluate(() => dispatchEvent(new PageTransitionEvent('pagehide')));
+  await sees(() => page.getByRole('status').innerText(), /^not connected: .*closed/);
+  expect(objections).toEqual([]);
+  await page.close();
+});
+
 test('a leaf shows a refused login, and then logs in', async () => {
   const page = await open(server.lines[1] ?? '');
   const status = () => page.getByRole('status').innerText();
   await sees(status, /^I am guest/);
   await page.getByLabel('Log in as').selectOption('a stranger');
   await sees(() => page.getByRole('list', { name: 'Chat' }).innerText(), /not logged in: .*unknown ticket/);
+  await page.reload();
+  await sees(status, /^not connected: .*unknown ticket/);
   await page.getByLabel('Log in as').selectOption('Ada');
   await sees(status, /^I am ada$/);
+  await sees(() => page.getByRole('list', { name: 'Members' }).innerText(), /^ada: alive$/m);
   await page.getByLabel('Log in as').selectOption('a guest');
   await sees(status, /^I am guest/);
 });

@@ -9,9 +9,7 @@ import { webSocketTransport } from '../../../src/transport/websocket/websocket.j
 const ticket = () => document.cookie.split('=')[1] ?? '';
 const options = { gateways: '/gossip', ticket, WebSocket: sharedTabs() };
 const leaf = await createCluster({ transport: webSocketTransport(options), metadata: { email: `${ticket()}@mail` } });
-// Only one tab can have the database open.
-const storage = location.search === '?unsaved' ? {} : { storage: indexedDbStorage({ name: 'notes' }) };
-const store = await createStore(leaf, { name: 'notes', ...storage });
+const store = await createStore(leaf, { name: 'notes', storage: indexedDbStorage({ name: 'notes' }) });
 const client = connect(options);
 const room = await client.subscribe('room', { presence: { name: ticket() } });
 await leaf.join();

@@ -53,7 +53,7 @@ test("no byte of a browser's first user reaches the second", { timeout: 240_000 
   const has = (page: Page, keys: string[]) => expect.poll(() => keysOf(page), SOON).toEqual(keys);
 
   const laptop = await openDevice(ADA);
-  const [oldTab, tab] = [await laptop.load(undefined, '?unsaved'), await laptop.load()];
+  const [oldTab, tab] = [await laptop.load(undefined, ''), await laptop.load()];
   await tab.evaluate("store.set('secret online', 'secret')");
   await has(oldTab, ['secret online']);
   expect([sockets.length, laptop.frames.received]).toEqual([1, expect.stringMatching(/secret online/)]);

@@ -2,7 +2,7 @@
 import type { Browser, Page } from 'playwright';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { freePort } from '../../support/io/free-port.js';
-import { after, runEdgeExample, runInDeno, runInWorkerd } from '../runtime/members-hosts.js';
+import { after, runInDeno, runInWorkerd } from '../runtime/members-hosts.js';
 import { ask, browsers, openSite } from './site.js';
 
 let browser: Browser;
@@ -35,7 +35,7 @@ const inDeno = (selects: boolean) => (port: number) =>
       return response;
     });`);
 
-const inWorkerdWithoutSubprotocol = (port: number) =>
+const inWorkerd = (selects: boolean) => (port: number) =>
   runInWorkerd(
     `${IMPORTS}
     export class Member {
@@ -47,20 +47,28 @@ const inWorkerdWithoutSubprotocol = (port: number) =>
         const { 0: client, 1: server } = new WebSocketPair();
         server.accept();
         this.gateway.accept(server, request);
-        return new Response(null, { status: 101, webSocket: client });
+        const protocol = request.headers.get('sec-websocket-protocol')?.split(',')[0];
+        const headers = ${selects} && protocol ? { 'sec-websocket-protocol': protocol } : {};
+        return new Response(null, { status: 101, headers, webSocket: client });
       }
     }
     export default { fetch: (request, env) => env.MEMBER.get(env.MEMBER.idFromName('one')).fetch(request) };`,
     port,
   );
 
-const edgeExample = (port: number) =>
-  runEdgeExample(port, { KEY: btoa('k'.repeat(32)), TICKET: 'secret', ORIGINS: site.url });
+const inRoom = (port: number) =>
+  runInWorkerd(
+    `import { defineRoom } from 'isogossip/cloudflare';
+    export class Member extends defineRoom({ origins: '*', authorize: () => true, expose: '*' }) {}
+    export default { fetch: (request, env) => env.MEMBER.getByName('one').fetch(request) };`,
+    port,
+  );
 
 test.each([
-  ['the edge example', 1, edgeExample],
+  ['a room', 1, inRoom],
+  ['workerd', 1, inWorkerd(true)],
   ['Deno', 1, inDeno(true)],
-  ['workerd without the subprotocol', 2, inWorkerdWithoutSubprotocol],
+  ['workerd without the subprotocol', 2, inWorkerd(false)],
   ['Deno without the subprotocol', 2, inDeno(false)],
 ])('two tabs reach %s over %i connections', async (_name, connections, startGateway) => {
   const port = await freePort();
@@ -78,9 +86,6 @@ test.each([
   }
   const [[page], [, other]] = tabs as [[Page, string], [Page, string]];
   await ask(page, 'sees', [other]);
-  const sum = ask(page, 'sum', other, [2, 3]);
-  // The example's `expose` has no requests between tabs.
-  if (startGateway === edgeExample) await expect(sum).rejects.toThrow(/the gateway does not allow it/);
-  else expect(await sum).toBe(5);
+  expect(await ask(page, 'sum', other, [2, 3])).toBe(5);
   expect(carrying.size).toBe(connections);
 });

@@ -1,116 +1,87 @@
-/** The guide on rooms as printed: its types, its test, and its page in Chromium. */
-import { mkdir, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+/** The guide on rooms as printed: its types, its test, and both pages in Chromium, on two replicas with SQLite. */
+import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { build } from 'esbuild';
-import type { Page } from 'playwright';
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { install } from '../../../tools/packages.mjs';
-import { blocksOf, ROOT } from '../../support/io/docs.js';
+import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
+import { blocksOf } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
-import { endAll, Program } from '../../support/io/program.js';
+import { endAll } from '../../support/io/program.js';
 import { ts } from '../../support/typescript.js';
-import { isReady } from '../examples/rooms-replica.js';
+import { FILES, saveCards, shows, until, visit } from './cards.js';
 import { browsers } from './site.js';
 
 vi.setConfig({ testTimeout: 120_000 });
-const until = (check: () => unknown) => vi.waitFor(check, { timeout: 40_000, interval: 50 });
-const folder = await mkdtemp(join(tmpdir(), 'isogossip-cards-'));
-const files = blocksOf('docs/guide/rooms.md').flatMap(({ file, code }) =>
-  file ? { path: join(folder, file), code } : [],
-);
-
-beforeAll(async () => {
-  await mkdir(join(folder, 'node_modules'));
-  await symlink(join(await install('ai-sdk'), 'zod'), join(folder, 'node_modules/zod'));
-  await symlink(join(ROOT, 'node_modules/@types'), join(folder, 'node_modules/@types'));
-  await symlink(ROOT, join(folder, 'node_modules/isogossip'));
-  await writeFile(join(folder, 'package.json'), '{ "type": "module" }');
-  for (const { path, code } of files) await writeFile(path, code);
-  await build({
-    absWorkingDir: folder,
-    bundle: true,
-    format: 'esm',
-    entryPoints: ['cards-page.ts'],
-    outfile: 'page.js',
-  });
-});
+const { folder, node, bundle, logIn, serve } = await saveCards('sqlite');
 afterAll(async () => {
   await endAll();
   await rm(folder, { recursive: true, force: true });
 });
 
 test('the files compile strictly, without a cast', () => {
-  const sources = files.filter(({ path }) => path.endsWith('.ts'));
+  const sources = FILES.filter(({ file }) => /\.tsx?$/.test(file));
+  const printed = blocksOf('docs/guide/rooms.md').find(({ language }) => language === 'json');
+  const { options } = ts.convertCompilerOptionsFromJson(JSON.parse(printed?.code ?? '').compilerOptions, folder);
   const program = ts.createProgram(
-    sources.map(({ path }) => path),
+    sources.map(({ file }) => join(folder, file)),
     {
-      strict: true,
+      ...options,
       exactOptionalPropertyTypes: true,
       noUncheckedIndexedAccess: true,
-      allowImportingTsExtensions: true,
-      noEmit: true,
       skipLibCheck: true,
-      module: ts.ModuleKind.NodeNext,
-      target: ts.ScriptTarget.ES2022,
-      types: ['node'],
+      // The adapter's types find React from the root, which has none.
+      paths: { react: [join(folder, 'node_modules/@types/react/index.d.ts')] },
     },
   );
   const problems = ts.getPreEmitDiagnostics(program);
   expect(problems.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, '\n'))).toEqual([]);
-  expect(sources.filter(({ code }) => /(?<!\*) as |\bany\b/.test(code))).toEqual([]);
+  expect(sources.filter(({ code }) => /(?<!\*) as |\bany\b|SELECT \*/.test(code))).toEqual([]);
 });
 
 test('the printed test passes', async () => {
-  const run = new Program(process.execPath, ['--test', 'cards.test.ts'], {}, folder);
+  const run = node(['--test']);
   expect(await run.ended, run.printed).toBe(0);
   expect(run.printed).toMatch(/pass 1/);
 });
 
-test('the page has cards, cursors and a logout', async () => {
-  const [port, browser] = await Promise.all([freePort(), browsers.chromium()]);
+test('both pages share cards, and a logout reaches both replicas', async () => {
+  const [plain, react, browser] = await Promise.all([freePort(), freePort(), browsers.chromium()]);
   onTestFinished(() => browser.close());
-  const url = `http://127.0.0.1:${port}/?room=plans`;
-  const server = new Program(
-    process.execPath,
-    ['--env-file=cards.env', 'cards-server.ts'],
-    { PORT: `${port}` },
-    folder,
-  );
-  await until(async () => expect(await isReady(port), server.printed).toBe(true));
-  const shows = (page: Page, selector: string, ...texts: unknown[]) =>
-    until(async () => expect(await page.locator(selector).allTextContents()).toEqual(texts));
-  async function visit(session: string): Promise<Page> {
-    const page = await browser.newPage();
-    page.on('dialog', (dialog) => dialog.accept('Launch'));
-    await page.context().addCookies([{ name: 'session', value: session, url }]);
-    await page.goto(url);
-    await shows(page, 'p', 'Connected');
-    return page;
-  }
-  const [ada, ben] = await Promise.all([visit('secret-1'), visit('secret-2')]);
+  await bundle('cards-page.ts');
+  await serve(plain);
+  await bundle('cards-react.tsx');
+  await serve(react);
+  const [adas, bens, eves] = await Promise.all([logIn('acme', 'ada'), logIn('acme', 'ben'), logIn('globex', 'eve')]);
+  const [ada, ben, adaInReact, eve] = await Promise.all([
+    visit(browser, plain, adas),
+    visit(browser, plain, bens),
+    visit(browser, react, adas),
+    visit(browser, react, eves),
+  ]);
   await until(async () => {
     await ada.mouse.move(100, 200, { steps: 2 });
     expect(await ben.locator('span').allTextContents()).toEqual(['acme/ada']);
   });
+  expect(await ben.locator('span').boundingBox()).toMatchObject({ x: 100, y: 200 });
   await ada.getByText('Add a card').click();
-  await shows(ben, 'li', 'Launch: open Done');
-  await ben.getByRole('button', { name: 'Done' }).click();
-  await shows(ada, 'li', 'Launch: done Done');
-  await shows(ada, 'p', 'Connected');
+  await shows(adaInReact, 'li', 'Launch Finish');
+  await adaInReact.getByText('Finish').click();
+  for (const tab of [ada, ben, adaInReact]) await shows(tab, 'li', 'Launch Reopen');
+  await ben.getByText('Reopen').click();
+  await shows(adaInReact, 'li', 'Launch Finish');
+  expect(await eve.locator('li').count()).toBe(0);
 
-  // This tab has the same session, but no page tells it of the logout.
-  const other = await visit('secret-1');
-  await shows(other, 'li', 'Launch: done Done');
-  await ada.getByText('Log out').click();
-  await shows(ada, 'p', expect.stringContaining('please log in'));
-  await shows(other, 'li');
+  // Ada's other tab is at the other replica, and no page tells it of the logout.
+  await adaInReact.getByText('Log out').click();
+  for (const tab of [ada, adaInReact]) {
+    await shows(tab, 'p', expect.stringContaining('please log in'));
+    await shows(tab, 'li');
+  }
   await shows(ben, 'span');
 
   // A refused tab can log out, also with a cookie in quotes.
-  await ben.context().addCookies([{ name: 'session', value: '"secret-2"', url }]);
-  await ben.goto(url.replace('plans', 'payroll'));
+  await ben.context().addCookies([{ name: 'session', value: `"${bens}"`, url: ben.url() }]);
+  await ben.goto(ben.url().replace('plans', 'payroll'));
   await shows(ben, 'p', expect.stringContaining('no such room'));
   await ben.getByText('Log out').click();
   await shows(ben, 'p', expect.stringContaining('please log in'));
+  expect([ada, ben, adaInReact, eve].flatMap(({ problems }) => problems)).toEqual([]);
 });

@@ -238,6 +238,8 @@ test('a revealed round shows that it is closed', async () => {
   await cy.getByText('This round is closed.').waitFor();
   for (const page of [ada, cy])
     for (const name of ['3', 'Nudge']) expect(await button(page, name).isDisabled()).toBe(true);
+  await button(cy, '3').press('Enter');
+  expect([await cy.locator('.waiting').count(), await problemOf(cy)]).toEqual([0, '']);
   await force(cy, '3');
   await shows(cy, 'alert', 'That round is over.');
 });
@@ -302,8 +304,10 @@ test('votes survive a crash of all servers, hidden', async () => {
 test('the role passes on after the host has left', async () => {
   await ada.close();
   await lists(ben, 'Ada (host) (away): voted', 'Ben: 3', 'Cy: voted');
-  await button(ben, 'Become host').click();
-  await button(ben, 'Reveal').click();
+  for (const name of ['Become host', 'Reveal']) {
+    await ben.getByRole('button', { name, disabled: false }).press('Enter');
+    await ben.getByRole('button', { name, disabled: true }).and(ben.locator(':focus')).waitFor();
+  }
   await lists(cy, 'Ada (away): 1', 'Ben (host): 3', 'Cy: 5');
   await photograph(cy, 'revealed.png');
   await lists(blue, 'Ada: 13');
@@ -368,4 +372,8 @@ test('a logout ends all tabs of the browser', async () => {
   await cy.getByRole('link', { name: 'Log out' }).click();
   for (const page of [cy, second]) await page.getByRole('link', { name: 'Log in' }).waitFor();
   await lists(ben, `${MARKUP}: no vote`, 'Ada (away): 1', 'Ben (host): 3', 'Cy (away): 5');
+
+  // Playwright misses most errors of a page that unloads, so this one stays.
+  await second.evaluate(() => dispatchEvent(new PageTransitionEvent('pagehide')));
+  await shows(second, 'alert', 'This room is not available.');
 });

@@ -31,10 +31,12 @@ Object.assign(globalThis, {
     /** @returns `saved` or the error. */
     save: (key: string) => {
       there.add(key);
-      return storage.save(put([key])).then(
-        () => 'saved',
-        (error) => String(error.message),
-      );
+      return Promise.resolve(storage.prepare?.())
+        .then(() => storage.save(put([key])))
+        .then(
+          () => 'saved',
+          (error) => String(error.message),
+        );
     },
     close: () => storage.close(),
     state: () => [restored, [...there].sort().join(' '), told.join()].join(';'),

@@ -33,13 +33,19 @@ const changeOf = (n: number): StoredChange => ({
 });
 /** IndexedDB cannot clone this entry. */
 const BAD: [string, StoredCell] = ['bad', [() => {}]];
-let all: [string, StoredCell][] = [];
-const whole = (): StoredChange => ({ put: new Map(all), drop: [], floor: 100 });
 const timeOf = (kept: StoredChange | undefined, key: string) => kept?.put.get(`r\0${key}`)?.[4];
 
-async function openKept() {
-  const storage = indexedDbStorage({ name: 'kept' });
-  const [kept] = await storage.open(whole);
+/** The keys of each whole content that the storage has reported since it opened. */
+const found: string[] = [];
+const keysOf = (kept: StoredChange | undefined) => `${[...(kept?.put.keys() ?? [])].map((id) => id.slice(2))}`;
+
+async function openKept(name = 'kept') {
+  const storage = indexedDbStorage({ name });
+  const owner = { warn() {}, found: (all: StoredChange) => found.push(keysOf(all)) };
+  const [kept] = await storage.open(() => changeOf(0), owner);
+  // The page before a reload may still have the lock.
+  while (!(await storage.prepare?.())) await new Promise((resolve) => setTimeout(resolve, 10));
+  found.length = 0;
   return { storage, kept };
 }
 
@@ -84,30 +90,23 @@ async function bereft(): Promise<string> {
   });
   connection.close();
   connection.dispatchEvent(new Event('close'));
-  all = [cell('all', 100), BAD];
-  const how = await fails(storage.save(changeOf(101)));
-  all = [cell('all', 100), cell('latest', 100)];
-  await storage.save(changeOf(101));
-  await storage.save({ put: new Map([cell('next', 102)]), drop: ['r\0latest'], floor: 102 });
+  const how = await fails(storage.save({ put: new Map([BAD]), drop: [], floor: 101 }));
+  await storage.save({ put: new Map([cell('next', 102)]), drop: [], floor: 102 });
+  const reported = JSON.stringify(found);
   await storage.close();
   const { kept } = await openKept();
-  return `${how}:${[...(kept?.put.keys() ?? [])].map((id) => id.slice(2))}:${kept?.floor}`;
+  return `${how}:${reported}:${keysOf(kept)}:${kept?.floor}`;
 }
 
 /** Reports what remains after a script deletes the database, which the page must not block, and another save follows. */
 async function deleted(): Promise<string> {
-  const open = async () => {
-    const storage = indexedDbStorage({ name: 'deleted' });
-    const [kept] = await storage.open(whole);
-    return { storage, keys: [...(kept?.put.keys() ?? [])].map((id) => id.slice(2)) };
-  };
-  const { storage } = await open();
+  const { storage } = await openKept('deleted');
   await storage.save({ put: new Map([cell('before', 1)]), drop: [], floor: 1 });
   await new Promise((resolve) => {
     indexedDB.deleteDatabase('deleted').onsuccess = resolve;
   });
-  all = [cell('again', 2)];
-  await storage.save({ put: new Map(), drop: [], floor: 2 });
+  await storage.save({ put: new Map([cell('again', 2)]), drop: [], floor: 2 });
+  const reported = JSON.stringify(found);
   await storage.close();
-  return `${(await open()).keys}`;
+  return `${reported}:${keysOf((await openKept('deleted')).kept)}`;
 }

@@ -6,17 +6,17 @@ import { webSocketTransport } from '../../../src/transport/websocket/websocket.b
 import { change, contentOf } from '../../support/stored/content.js';
 import { restore } from '../../support/stored/indexed-db.js';
 
-async function open(gateway: string) {
-  let user = '';
+async function open(gateway: string, user: string) {
+  let ticket = '';
   const leaf = await createCluster({
-    transport: webSocketTransport({ gateways: [gateway], ticket: async () => user }),
+    transport: webSocketTransport({ gateways: [gateway], ticket: async () => ticket }),
   });
-  const store = await createStore(leaf, { storage: indexedDbStorage({ name: 'app' }) });
-  const logIn = (as: string) => {
-    user = as;
-    return leaf.reconnect();
-  };
-  return { store, logIn };
+  const opening = createStore(leaf, { storage: indexedDbStorage({ name: 'app' }) });
+  const refused = new Promise<undefined>((resolve) => setTimeout(resolve, 500));
+  const offline = (await Promise.race([opening, refused]))?.keys();
+  ticket = user;
+  await leaf.reconnect();
+  return { store: await opening, offline };
 }
 
 const users = { open, change, contentOf, restore };

@@ -28,14 +28,12 @@ test('each user has an own copy until a logout deletes them', { timeout: 120_000
   await page.goto(site.url);
   await page.evaluate((json) => users.restore(json), fixture('361a4d9c', 'indexed-db.json').toString());
 
-  /** Loads the page. @returns the store's keys before the admission, and its content afterwards. */
+  /** Loads the page. @returns the store's keys if it opens before the admission, and its content afterwards. */
   async function visit(user: string, action?: 'changes' | 'logs out') {
     await page.reload();
     return page.evaluate(
       async (given) => {
-        const { store, logIn } = await users.open(given.url);
-        const offline = store.keys();
-        await logIn(given.user);
+        const { store, offline } = await users.open(given.url, given.user);
         const seen = { offline, keys: store.keys(), content: store.keys().length > 1 && users.contentOf(store) };
         if (given.action === 'changes') await users.change(store);
         else if (!seen.content) await store.set(`of ${given.user}`, 1);
@@ -53,9 +51,9 @@ test('each user has an own copy until a logout deletes them', { timeout: 120_000
   const ada = await visit('ada', 'changes');
   expect(ada.content).toEqual(CONTENT);
   const ben = await visit('ben');
-  expect([ben.offline.length > 0, ben.keys]).toEqual([true, []]);
+  expect([ben.offline, ben.keys]).toEqual([undefined, []]);
   const { offline, content } = await visit('ada');
-  expect([offline, content]).toEqual([['of ben'], CHANGED]);
+  expect([offline, content]).toEqual([undefined, CHANGED]);
   expect((await visit('ben', 'logs out')).keys).toEqual(['of ben']);
-  expect(await visit('ada')).toMatchObject({ offline: [], keys: [] });
+  expect(await visit('ada')).toMatchObject({ offline: undefined, keys: [] });
 });

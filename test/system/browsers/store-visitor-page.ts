@@ -1,5 +1,5 @@
 /** A page whose clock is off by `errorMs`. The test runs the guide's recipe with its globals. */
-import { createCluster, GossipError } from 'isogossip';
+import { createCluster } from 'isogossip';
 import { createStore } from 'isogossip/store';
 import { indexedDbStorage } from 'isogossip/store/indexed-db';
 import { webSocketTransport } from 'isogossip/transport/websocket';
@@ -9,4 +9,4 @@ const { now } = Date;
 const visitor = { errorMs: Number(query.get('errorMs')) };
 Date.now = () => now() + visitor.errorMs;
 const cluster = await createCluster({ transport: webSocketTransport({ gateways: query.getAll('gateway') }) });
-Object.assign(globalThis, { cluster, createStore, indexedDbStorage, GossipError, visitor });
+Object.assign(globalThis, { cluster, createStore, indexedDbStorage, visitor });

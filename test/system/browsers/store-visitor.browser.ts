@@ -46,14 +46,14 @@ async function deploy(
     site.server.removeAllListeners('request').on('request', (...args) => server.emit('request', ...args));
   }
 
-  /** Runs the recipe. @returns whether the tab saves. */
-  async function visit(page: Page, errorMs: number, isOnline = true): Promise<boolean> {
+  /** Runs the recipe. @param user - its storage's option. */
+  async function visit(page: Page, errorMs: number, isOnline = true, user?: string): Promise<void> {
     // The site itself accepts no WebSocket.
     const url = isOnline ? gateway.url : site.url.replace('http', 'ws');
     await page.goto(`${site.url}?${new URLSearchParams({ errorMs: String(errorMs), gateway: url })}`);
     await expect.poll(() => page.evaluate(`'visitor' in globalThis`), SOON).toBe(true);
-    if (!isOnline) await page.evaluate(`Object.defineProperty(navigator, 'onLine', { value: false }).onLine`);
-    return page.evaluate(`(async () => { ${RECIPE}\n globalThis.store = store; return saves; })()`);
+    const recipe = user ? RECIPE?.replace("name: 'notes'", `name: 'notes', user: '${user}'`) : RECIPE;
+    await page.evaluate(`(async () => { ${recipe}\n globalThis.store = store; })()`);
   }
 
   return { store, context, serve, visit };
@@ -100,15 +100,38 @@ await describeReleases('a store in a page', (released) =>
       await expect.poll(() => store.get('draft'), SOON).toBe('Dear Ben');
     });
 
-    test('the first of two tabs saves for both', async () => {
-      const { context, visit } = await deploy(browser, today);
+    test('two tabs lose nothing in a day, also in a rollback', async () => {
+      let user = 'ada';
+      const { store, context, serve, visit } = await deploy(browser, today, async () => ({ user }));
       const [first, second] = [await context.newPage(), await context.newPage()];
-      expect([await visit(first, 180_000), await visit(second, 180_000)]).toEqual([true, false]);
-      await second.evaluate(`store.set('second', 1)`);
-      await expect.poll(() => first.evaluate(`store.get('second')`), SOON).toBe(1);
-      await first.evaluate('store.close()');
-      expect(await visit(second, 180_000, false)).toBe(true);
-      expect(await second.evaluate(`store.get('second')`)).toBe(1);
+      const keys = (page: Page) => page.evaluate('store.keys().sort()');
+      await store.set('old', 1);
+      await visit(first, 0);
+      // Both tabs write offline, and the one that saves the whole store closes last.
+      const writeOffline = async (when: string) => {
+        for (const page of [first, second]) await visit(page, 0, false, 'ada');
+        await first.evaluate(`store.set('${when} 1', 1); store.flush()`);
+        await second.evaluate(`store.set('${when} 2', 1); store.delete('old'); store.flush()`);
+        for (const page of [second, first]) await page.goto('about:blank');
+      };
+      await writeOffline('am');
+
+      user = 'ben';
+      await visit(first, 0);
+      expect(await keys(first)).toEqual(['draft', 'old']);
+      user = 'ada';
+      await visit(first, 0);
+      await expect.poll(() => store.keys().sort(), SOON).toEqual(['am 1', 'am 2', 'draft']);
+
+      await writeOffline('pm');
+      const all = ['am 1', 'am 2', 'draft', 'pm 1', 'pm 2'];
+      await serve(released);
+      await visit(first, 0);
+      await expect.poll(() => store.keys().sort(), SOON).toEqual(all);
+      await first.evaluate(`store.delete('pm 2'); store.flush()`);
+      await serve(today);
+      await visit(first, 0, false, 'ada');
+      expect(await keys(first)).toEqual(all.slice(0, -1));
     });
   }),
 );

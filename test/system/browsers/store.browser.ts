@@ -127,7 +127,7 @@ test.each(Object.entries(visits))(
     const state = () => page.read('status').catch(() => 'not yet');
     // A browser that is still creating the database may drop a save with the page: once in a few hundred, more often on a
     // slow machine. Without a commit, every other save is lost.
-    const end = /^((?:(?:kept|lost) ){24})failed:(2[2-4]):\2 failed:all,next:102 again$/;
+    const end = /^((?:(?:kept|lost) ){24})failed:(2[2-4]):\2 failed:\[""\]:next:102 \[""\]:again$/;
     // Twenty-five page loads take half a minute while other browsers run too.
     await expect.poll(state, { timeout: 4 * SEE_MS, interval: 100 }).toMatch(end);
     const rounds = end.exec(await page.read('status'))?.[1] ?? '';
@@ -189,8 +189,8 @@ test('a cached page releases its database, and catches up on return', async () =
   await page.back();
   expect(await page.run(`kept.save('c')`)).toMatch(/another tab has the store/);
   await other.run('kept.close()');
-  expect(await page.run(`kept.save('c')`)).toBe('saved');
-  expect(await page.run('kept.state()')).toBe('1;a b c;unread');
+  await expect.poll(() => page.run(`kept.save('c')`), { timeout: SEE_MS }).toBe('saved');
+  expect(await page.run('kept.state()')).toBe('1;a b c;');
   await page.run('kept.close()');
   await other.goto(site.url);
   await other.run('kept.open()');

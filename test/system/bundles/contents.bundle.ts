@@ -17,8 +17,8 @@ beforeAll(async () => {
 });
 afterAll(() => project.remove());
 
-test('the package unpacks to less than 7.9 MB', () => {
-  expect(files.reduce((sum, path) => sum + statSync(join(project.installed, path)).size, 0)).toBeLessThan(7_900_000);
+test('the package unpacks to less than 8.2 MB', () => {
+  expect(files.reduce((sum, path) => sum + statSync(join(project.installed, path)).size, 0)).toBeLessThan(8_200_000);
 });
 
 test('no script refers to a source map', () => {

@@ -19,6 +19,8 @@ beforeAll(async () => {
   // The frameworks suite compiles the adapters. The types of the backends must not need their drivers.
   const all = (some: typeof entries) =>
     some
+      // Its types need those of Cloudflare, and have their own test.
+      .filter(({ needsWorkerd }) => !needsWorkerd)
       .filter(({ needsFramework, subpath }) => !needsFramework || subpath.startsWith('./backend/'))
       .map(({ subpath }, i) => `export * as entry${i} from '${subpath.replace('.', 'isogossip')}';`)
       .join('\n');

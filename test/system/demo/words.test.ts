@@ -10,6 +10,7 @@ test.each([
   [['Ada', 'Cleo'], false, /^Nobody leads yet.*all three must run\. Restart Ben\.$/],
   [['Ada'], false, /^Nobody leads: .*two of the three.* Restart Ben and Cleo\.$/],
   [['Cleo'], true, /^No gateway is running\. Restart Ada and Ben\.$/],
+  [[], false, /Restart Ada, Ben and Cleo\.$/],
   [undefined, true, /Run npm start again/],
 ])('advises with %j running, and a leader: %s', (running, hasLeader, advice) => {
   expect(adviceFor(SERVERS, running, hasLeader)).toMatch(advice);

@@ -13,6 +13,7 @@ const ELSEWHERE = [
   'clientStreams',
   'bunWebSockets',
   'connect',
+  'defineRoom',
   'hibernatingWebSockets',
   'indexedDbStorage',
   'postgresBackend',

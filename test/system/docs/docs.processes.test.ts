@@ -34,7 +34,7 @@ describe('code', () => {
       json: 'read below',
       sql: 'run by test/system/backends/postgres-table.backend.ts',
       text: 'compared below',
-      toml: 'settings of the example at the edge, which the test of that example passes by hand',
+      jsonc: 'compared with its example by test/system/runtime/cloudflare.runtime.ts',
       go: 'built and run by test/system/browsers/guide.browser.ts',
       nginx: 'run by test/system/frameworks/nginx.framework.ts',
       caddyfile: 'run by test/system/frameworks/balancers.framework.ts',

@@ -5,16 +5,18 @@
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
-import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { Deployment, StatefulSet } from 'kubernetes-types/apps/v1';
 import type { Service } from 'kubernetes-types/core/v1';
-import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
+import { defineRequest } from '../../../src/index.js';
 import { VARIABLES as SERVER_VARIABLES } from '../../../src/server/environment.node.js';
-import { ROOT } from '../../support/io/docs.js';
+import { startCluster } from '../../../src/server/server.node.js';
+import { blocksOf, ROOT } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
 import { endAll, Program } from '../../support/io/program.js';
 import { ts } from '../../support/typescript.js';
@@ -97,6 +99,7 @@ describe.each(manifests)('the manifest of a $name', ({ objects }) => {
     expect(pod?.volumes?.map((volume) => volume.name)).toEqual([mount?.name]);
     expect(container?.env?.find((one) => one.name.endsWith('KEY_FILE'))?.value).toBe(`${mount?.mountPath}/cluster-key`);
     expect(container?.readinessProbe?.httpGet?.path).toBe('/gossip/ready');
+    expect(container?.startupProbe?.httpGet?.path).toBe('/gossip/live');
     expect(container?.livenessProbe?.httpGet?.path).toBe('/gossip/live');
     expect(pod?.terminationGracePeriodSeconds).toBeGreaterThan(
       SHUTDOWN_S + (container?.lifecycle?.preStop?.sleep?.seconds ?? 0),
@@ -123,18 +126,6 @@ test('the image has the files that the service imports', () => {
   const copied = /^COPY (service\.mjs.*) \.\/$/m.exec(textOf('examples/docker/Dockerfile'))?.[1]?.split(' ');
   const imported = [...textOf(SERVICE).matchAll(/from '\.\/(.*)'/g)].map(([, name]) => name);
   expect(copied).toEqual(['service.mjs', ...imported]);
-});
-
-test('npm pack leaves out the key of the Compose recipe', { timeout: 60_000 }, async () => {
-  const folder = await mkdtemp(join(tmpdir(), 'isogossip-'));
-  onTestFinished(() => rm(folder, { recursive: true }));
-  const { name, version, files } = JSON.parse(textOf('package.json'));
-  await writeFile(join(folder, 'package.json'), JSON.stringify({ name, version, files }));
-  await cp(`${ROOT}examples/docker`, join(folder, 'examples/docker'), { recursive: true });
-  for (const file of ['cluster-key', 'earlier.tgz']) await writeFile(join(folder, 'examples/docker', file), 'x');
-  const { stdout } = await run('npm', ['pack', '--dry-run', '--json'], { cwd: folder, shell: true });
-  expect(stdout).toContain(SERVICE);
-  expect(stdout).not.toMatch(/cluster-key|earlier\.tgz/);
 });
 
 test('the unit of systemd gives the service what it reads', () => {
@@ -166,6 +157,18 @@ describe('the service', () => {
     await program.prints(/"report"/);
     expect(await (await fetch(`http://127.0.0.1:${port}/prices/tea`)).json()).toMatchObject({ price: 300 });
     program.kill('SIGTERM');
+    expect(await program.ended, program.printed).toBe(0);
+  });
+
+  test('the printed worker finishes a request at SIGTERM', { timeout: 60_000 }, async () => {
+    await using caller = await startCluster({ bind: '127.0.0.1:0', env: {}, logger: {} });
+    const { code = '' } = blocksOf('docs/operate/production.md').find(({ file }) => file === 'thumbnails.mjs') ?? {};
+    const worker = `${code.replace('sleep(1000,', "process.kill(process.pid, 'SIGTERM') && $&")}console.log(cluster.id, 'works');`;
+    const env = { ISOGOSSIP_JOIN: caller.address };
+    const program = new Program(process.execPath, ['--input-type=module', '-e', worker], env);
+    const id = await program.prints(/(\S+) works/);
+    await caller.waitFor({ members: 2, timeoutMs: 30_000 });
+    expect(await caller.request(id, defineRequest('thumbnail'), 'cat')).toBe('small cat');
     expect(await program.ended, program.printed).toBe(0);
   });
 

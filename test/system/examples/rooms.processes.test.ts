@@ -1,5 +1,7 @@
 /** The rules of the rooms example on two replicas in virtual time, its README, and its demo login. */
+import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Cluster, defineMessage, defineRequest } from 'isogossip';
@@ -203,13 +205,8 @@ describe('two replicas', () => {
     );
     const [ada, eve] = [await open('ada', 'red', 0), await addLeaf('eve', 'red', 2)];
     await during(eve.join());
-    const store = await during(createStore(eve, { name: 'rooms' }), 10_000);
     await ada.ask('claim');
-    await ada.vote(5);
-    await cluster.advance(30_000);
-    expect(store.get('red')).toBeUndefined();
-    store.set('red', { host: 'eve', votes: [] }).catch(() => {});
-    await cluster.advance(30_000);
+    await expect(during(createStore(eve, { name: 'rooms' }), 10_000)).rejects.toThrow('serverOnly');
     expect(ada.table().host).toBe('ada');
   });
 
@@ -298,6 +295,17 @@ describe('the files', () => {
       expect(server.printed).toContain('Error: Replace demo-login.mjs with your own login');
     },
   );
+
+  test('a port in use gets one clear line', async () => {
+    const folder = await mkdtemp(join(tmpdir(), 'isogossip-rooms-'));
+    await using busy = createServer().listen(0, '127.0.0.1');
+    await once(busy, 'listening');
+    const env = { DEMO_LOGIN: 'unsafe', PORT: String((busy.address() as AddressInfo).port) };
+    const server = new Program(process.execPath, [ROOT + SERVER], env, folder);
+    expect(await server.ended).toBe(1);
+    expect(server.printed).toMatch(/already in use.*set PORT to another port\n$/);
+    await rm(folder, { recursive: true });
+  });
 
   test('npm run example serves the page, with a warning', async () => {
     const [port, folder] = [await freePort(), await mkdtemp(join(tmpdir(), 'isogossip-rooms-'))];

@@ -107,7 +107,6 @@ describe.concurrent('doctor', () => {
     expect(await doctor(field, members)).toEqual(['member-dead b', 'member-dead c', 'quorum-lost b,c']);
     expect(await run(field, a, ['recover', 'chief', '--yes'])).toMatchObject({ recovered: true });
     for (const { id } of [b, c]) await run(field, a, ['forget', id]);
-    await a.call('write', { key: 'order', value: 'paid' });
     expect(await doctor(field, members)).toEqual([]);
   });
 });

@@ -100,9 +100,9 @@ const COMMANDS = {
   release: () => lock?.release(),
   /** @returns the token of its leadership, 0 when it does not lead. */
   leads: () => (election?.isLeader() ? (election.token ?? 0) : 0),
-  /** Writes or deletes a key, and waits for a majority. */
+  /** Writes or deletes a key, and waits for two other members. */
   write: ({ key, value }: { key: string; value?: string }) => {
-    const options = { acks: 'majority', timeoutMs: 3000 } as const;
+    const options = { acks: 2, timeoutMs: 3000 };
     return value === undefined ? store.delete(key, options) : store.set(key, value, options);
   },
   read: () => Object.fromEntries(store.keys().map((key) => [key, store.get(key)])),

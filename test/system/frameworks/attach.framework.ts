@@ -9,9 +9,10 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { WebSocket } from 'ws';
-import { connect, defineRequest } from '../../../src/client/index.js';
+import { connect, defineMessage, defineRequest } from '../../../src/client/index.js';
+import { startCluster } from '../../../src/server/server.node.js';
 import { install } from '../../../tools/packages.mjs';
-import { blocksOf, textOf } from '../../support/io/docs.js';
+import { blocksOf } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
 import { endAll, Program } from '../../support/io/program.js';
 import { createProject, type Project } from './project.js';
@@ -129,17 +130,19 @@ test.each([
 });
 
 const PAGE = 'docs/integrations/node-servers.md';
-const linesOf = (name: string) => new RegExp(`^\\| ${name}.* \\| \`(.*)\` \\|$`, 'm').exec(textOf(PAGE))?.[1] ?? '';
+const [ON_EXPRESS = '', ...ON_FASTIFY] = blocksOf(PAGE).map(({ code }) => code);
+const ATTACH = ON_EXPRESS.trim().split('\n').at(-1) ?? '';
+const ROUTES = '// your plug-ins and routes';
 const WITH_SHUTDOWN = {
   Express: `import express from 'express';
     const app = express().get('/', async (_, response) => response.send(await route()));
-    ${blocksOf(PAGE)[0]?.code.trim().split('\n').at(-1)}`,
+    ${ATTACH}`,
   Fastify: `import Fastify from 'fastify';
-    ${linesOf('Fastify').replace('await app.listen', "app.get('/', route); $&")}`,
+    ${ON_FASTIFY[0]?.replace(/^(import|const server) .*/gm, '').replace(ROUTES, "app.get('/', route);")}`,
   Hono: `import { getRequestListener } from '@hono/node-server';
     import { Hono } from 'hono';
     const app = new Hono().get('/', async (c) => c.text(await route()));
-    ${linesOf('Hono')}`,
+    ${ATTACH.replace('app', 'getRequestListener(app.fetch)')}`,
 };
 
 test.each(Object.entries(WITH_SHUTDOWN))('%s finishes a request before the member leaves', async (_, lines) => {
@@ -156,12 +159,84 @@ test.each(Object.entries(WITH_SHUTDOWN))('%s finishes a request before the membe
       await sleep(500);
       return server.cluster.status;
     }
-    ${lines.replace('port: 3000', `port: ${port}, host: '127.0.0.1'`).replace('(3000)', `(${port}, '127.0.0.1')`)}`;
+    ${lines.replace('(3000)', `(${port}, '127.0.0.1')`)}`;
   await writeFile(join(project.folder, 'with-shutdown.js'), code);
-  const program = new Program(process.execPath, ['with-shutdown.js'], {}, project.folder);
+  const program = new Program(process.execPath, ['with-shutdown.js'], { PORT: `${port}` }, project.folder);
   await expect.poll(() => send(`http://127.0.0.1:${port}/gossip/ready`), { timeout: 15_000 }).toMatch(/^200/);
   const response = send(`http://127.0.0.1:${port}/`);
   await program.prints(/open/);
   program.kill('SIGINT');
   expect([await response, await program.ended]).toEqual(['200 connected', 0]);
+});
+
+test.each([false, true])('both addresses of localhost have the gateway, with a login hook: %s', async (hasLogin) => {
+  const code = `import dns from 'node:dns';
+    import Fastify from 'fastify';
+    import { startServer } from 'isogossip/server';
+    const { lookup } = dns;
+    const both = ['127.0.0.1', '127.0.0.2'].map((address) => ({ address, family: 4 }));
+    dns.lookup = (name, options, done) =>
+      name === 'localhost' ? process.nextTick(done, null, both) : lookup(name, options, done);
+    const server = await startServer({ authorize: () => true, expose: [] });
+    const app = Fastify();
+    server.attach(app.server);
+    if (${hasLogin}) await app.register(import('@fastify/websocket'));
+    app.addHook('onRequest', async ({ headers }, reply) => headers.cookie && reply.code(401).send());
+    app.post('/api', ({ body }) => body);
+    await app.listen({ port: 0 });
+    console.log('port', app.server.address().port);`;
+  await writeFile(join(project.folder, 'localhost.js'), code);
+  const port = await new Program(process.execPath, ['localhost.js'], {}, project.folder).prints(/port (\d+)/);
+  // Only Linux has a second IPv4 address on loopback.
+  for (const host of process.platform === 'linux' ? ['127.0.0.1', '127.0.0.2'] : ['127.0.0.1']) {
+    const origin = `http://${host}:${port}`;
+    expect(await send(`${origin}/gossip`, HANDSHAKE)).toBe('101');
+    if (hasLogin) expect(await send(`${origin}/gossip`, { ...HANDSHAKE, cookie: 'wrong' })).toMatch(/^401 /);
+    else expect(await send(`${origin}/api`, H2C, 'body')).toBe('200 body');
+  }
+});
+
+/** A database that takes 300 ms a query, one at a time, and that an `onClose` hook closes. */
+const SLOW_CLEANUPS = `
+  const { defineMessage } = await import('isogossip');
+  let queue = Promise.resolve();
+  let isOpen = true;
+  const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
+  const query = (row) => (queue = queue.then(() => pause(300)).then(() => isOpen && console.log('row:', row)));
+  server.gateway.on('connected', ({ user }) => console.log('began:', user));
+  server.gateway.on('disconnected', ({ user }) => query(user));
+  const mail = () => pause(3000).then(() => query('mail'));
+  server.cluster.on(defineMessage('mail'), () => (console.log('began: mail'), mail()));
+  app.register(async (plugin) => plugin.addHook('onClose', async () => console.log('open:', (isOpen = false))));
+  await server.cluster.waitFor({ members: 2, timeoutMs: 60_000 });`;
+
+test.for([
+  ['withShutdown', 0],
+  ['app.close()', 1],
+] as const)('a deploy under %s loses no cleanup', { timeout: 120_000 }, async ([, recipe]) => {
+  const code = ON_FASTIFY[recipe]
+    ?.replace('expose: []', 'authorize: ({ ticket }) => ({ user: ticket }), $&')
+    .replace('{ beforeExit', '{ noticeMs: 0, beforeExit')
+    .replace(ROUTES, SLOW_CLEANUPS);
+  await writeFile(join(project.folder, 'replica.js'), `${code}\nconsole.log('id', server.cluster.id);`);
+  await using seed = await startCluster({ bind: '127.0.0.1:0', env: {}, logger: {} });
+  const ports = [await freePort(), await freePort()];
+  const start = (port: number) =>
+    new Program(process.execPath, ['replica.js'], { PORT: `${port}`, ISOGOSSIP_JOIN: seed.address }, project.folder);
+  const [old, next] = ports.map(start) as [Program, Program];
+  const [id = ''] = await Promise.all([old, next].map((one) => one.prints(/^id (\S+)/m)));
+  const gateways = ports.map((port) => `ws://127.0.0.1:${port}/gossip`);
+  const users = ['ada', 'ben', 'cy', 'di', 'eve', 'flo'];
+  for (const ticket of users) {
+    const client = connect({ gateways, ticket, logger: {} });
+    onTestFinished(() => client.close());
+    await client.whenReady();
+  }
+  await seed.send(id, defineMessage('mail'), null);
+  await old.prints(/began: mail/);
+  old.kill('SIGTERM');
+  expect(await old.ended, old.printed).toBe(0);
+  expect(old.printed.match(/(?<=^row: ).*/gm)?.sort()).toEqual([...users, 'mail']);
+  expect(old.printed).toContain('open: false');
+  for (const user of users) await next.prints(new RegExp(`began: ${user}`));
 });

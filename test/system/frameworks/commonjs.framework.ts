@@ -14,7 +14,7 @@ beforeAll(async () => {
   project = await createProject('commonjs');
   for (const guide of ['nestjs', 'testing']) await project.saveGuide(`docs/integrations/${guide}.md`, 'src');
   const names = entries
-    .filter(({ needsFramework }) => !needsFramework)
+    .filter(({ needsFramework, needsWorkerd }) => !needsFramework && !needsWorkerd)
     .map(({ subpath }) => subpath.replace('.', 'isogossip'));
   const imports = names.map((name, i) => `import * as entry${i} from '${name}';`);
   const spec = `import { expect, test } from '@jest/globals';
@@ -31,9 +31,13 @@ test('the NestJS application compiles, starts and leaves', async () => {
   expect(await project.npm('start', '--silent')).toBe('connected\nclosed\n');
 });
 
-test('the tests pass in Jest, which then exits', async () => {
-  const output = await project.npm('test', '--', '--runInBand', '--no-cache');
-  expect(output).toMatch(/Tests: +3 passed, 3 total/);
+// NestJS has only ES modules, for which Jest needs a flag.
+test.each([
+  ['stock Jest', 'test', ['--testPathIgnorePatterns=cache.service'], /Tests: +2 passed, 2 total/],
+  ['Jest with NestJS', 'test:nest', [], /Tests: +3 passed, 3 total/],
+])('the tests pass in %s, which then exits', async (_, script, args, passed) => {
+  const output = await project.npm('run', script, '--', '--runInBand', '--no-cache', ...args);
+  expect(output).toMatch(passed);
   expect(output).not.toMatch(/did not exit/);
 });
 

@@ -10,7 +10,7 @@ test('Metro resolves every entry for browsers', { timeout: 300_000 }, async () =
   const project = await createProject('metro');
   onTestFinished(() => endAll().then(() => project.remove()));
   const imports = entries
-    .filter(({ isomorphic, needsFramework }) => isomorphic && !needsFramework)
+    .filter(({ isomorphic, needsFramework, needsWorkerd }) => isomorphic && !needsFramework && !needsWorkerd)
     .map(({ subpath }) => `import 'isogossip${subpath.slice(1)}';`);
   await writeFile(join(project.folder, 'app.js'), imports.join('\n'));
   const metro = new Program(process.execPath, ['bundle.js'], {}, project.folder);

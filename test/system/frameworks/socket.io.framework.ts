@@ -12,7 +12,6 @@ import {
 } from '../../../src/adapters/socket.io/adapter.node.js';
 import { json } from '../../../src/codec/json.js';
 import { type Cluster, createCluster } from '../../../src/index.js';
-import { createChannels } from '../../../src/modules/channel/index.js';
 import { createTestCluster, type TestMemberOptions } from '../../../src/testing/index.js';
 import { createMemoryNetwork } from '../../../src/transport/memory.js';
 
@@ -164,17 +163,6 @@ describe('events', () => {
     a.io.emit('small');
     await until(() => expect(b.names()).toEqual(['large', 'small']));
     expect([b.events[0]?.[1] === text, bytes.equals(b.events[0]?.[2] as Buffer)]).toEqual([true, true]);
-  });
-
-  test('are not split for a server of 0.9.0', async () => {
-    const warn = vi.fn();
-    const { a, b, c } = await three({}, { logger: { ...console, debug() {}, info() {}, warn } });
-    await createChannels(c.member).subscribe('socket.io:#/', { user: 'old', presence: [c.member.id, 0] });
-    await until(async () => expect(await a.io.of('/').adapter.serverCount()).toBe(4));
-    a.io.to(b.socket.id).emit('whole', Buffer.alloc(2_000_000));
-    a.io.to(b.socket.id).emit('large', Buffer.alloc(5_000_000));
-    await until(() => expect(warn.mock.calls.join()).toMatch(/was not sent.*exceeds/));
-    await until(() => expect(b.names()).toEqual(['whole']));
   });
 
   test('log a warning when they are too large to send', async () => {

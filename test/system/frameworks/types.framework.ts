@@ -5,6 +5,12 @@ import { blocksOf, pages, quotesApplication, ROOT, usesFramework } from '../../s
 import { ts } from '../../support/typescript.js';
 import { documented } from '../docs/doc-examples.js';
 
+/** What the guides say that their examples assume. */
+const GIVEN = `
+  declare var cluster: import('isogossip').Cluster;
+  declare var authorize: import('isogossip/gateway').Authorize;
+  declare var db: any;`;
+
 test('examples in docstrings and guides compile with their frameworks', () => {
   const docstrings = documented().map(({ example = '' }) => example);
   // Blocks that are saved as files run in the projects of this folder.
@@ -20,7 +26,7 @@ test('examples in docstrings and guides compile with their frameworks', () => {
   mkdirSync(folder);
   const files = [
     ...examples.map((code, i) => [`${folder}${i}.tsx`, `${code}export {};\n`] as const),
-    [`${folder}given.d.ts`, "declare var cluster: import('isogossip').Cluster;"] as const,
+    [`${folder}given.d.ts`, GIVEN] as const,
   ];
   for (const [path, code] of files) writeFileSync(path, code);
   const { config } = ts.readConfigFile(`${ROOT}tsconfig.json`, ts.sys.readFile);

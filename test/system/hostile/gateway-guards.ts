@@ -33,8 +33,8 @@ export const GATEWAY_GUARDS: readonly (Guard & { name: keyof typeof CASES })[] =
   {
     name: 'an invalid replacement rejects the publish',
     file: 'gateway/clients/replacement.ts',
-    text: 'return validate(payload);',
-    without: '',
+    text: 'andThen(validate(payload),',
+    without: 'andThen({ payload },',
   },
   {
     name: 'an invalid replacement rejects the publish',

@@ -24,7 +24,7 @@ process.setMaxListeners(process.getMaxListeners() + GATEWAY_GUARDS.length);
 const gatewayCases = async (guard: Guard) => (await broken<{ CASES: typeof CASES }>('gateway-guards.ts', guard)).CASES;
 
 test('the gateway cases pass with all guards', async () => {
-  const text = 'export function withSession';
+  const text = 'export function withSession<';
   const cases = await gatewayCases({ file: 'gateway/login-session.ts', text, without: text });
   for (const { name } of GATEWAY_GUARDS) await cases[name]('leaf');
 });

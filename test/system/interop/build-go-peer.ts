@@ -9,16 +9,14 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build as bundle } from 'esbuild';
 import type { TestProject } from 'vitest/node';
-import { errorMessage } from '../../../src/base/errors.js';
 import { buildGoPeerWith, GO_PEER, goBuild, missingForGo } from '../../../tools/go.mjs';
-import type { GoVersion } from '../../../tools/go-like/frame.js';
 
 declare module 'vitest' {
   interface ProvidedContext {
     /** Path of the built Go peer; empty if the Go library is unavailable. */
     goPeer: string;
-    /** Paths of the Go peers built with newer versions of the library, where those are available. */
-    newerGoPeers: Partial<Record<GoVersion, string>>;
+    /** Path of the Go peer built with the older version of the library; empty if that is unavailable. */
+    olderGoPeer: string;
     /** Path of the bundled stand-in for a Go peer; empty when there is a real one of each version. */
     goStandIn: string;
     /** Path of the bundled leaf. */
@@ -26,8 +24,9 @@ declare module 'vitest' {
   }
 }
 
-/** The versions to test in addition to that of go.mod. Each represents all versions up to the next. */
-const NEWER = { '0.21': 'v0.21.0', '0.31': 'v0.31.1' } as const satisfies Partial<Record<GoVersion, string>>;
+/** The last version whose election has no votes. */
+const OLDER = 'v0.31.1';
+const PROGRAM = process.platform === 'win32' ? 'go-peer.exe' : 'go-peer';
 
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 
@@ -46,17 +45,13 @@ export default async function setup(project: TestProject): Promise<(() => void) 
 
   const directory = mkdtempSync(join(tmpdir(), 'isogossip-go-peer-'));
   const remove = () => rmSync(directory, { recursive: true, force: true });
-  const binary = join(directory, process.platform === 'win32' ? 'go-peer.exe' : 'go-peer');
+  const binary = join(directory, PROGRAM);
   try {
     if (missing === undefined) goBuild(binary, ['.']);
     project.provide('goPeer', missing === undefined ? binary : '');
-    const newer = missing === undefined ? newerGoPeers(directory) : {};
-    project.provide('newerGoPeers', newer);
-    const isComplete = Object.keys(newer).length === Object.keys(NEWER).length;
-    project.provide(
-      'goStandIn',
-      isComplete ? '' : await bundled(directory, new URL('./stand-in/main.ts', import.meta.url)),
-    );
+    const older = missing === undefined ? olderGoPeer(directory) : '';
+    project.provide('olderGoPeer', older);
+    project.provide('goStandIn', older ? '' : await bundled(directory, new URL('./stand-in/main.ts', import.meta.url)));
     project.provide('leafMember', await bundled(directory, new URL('./leaf-member.ts', import.meta.url)));
   } catch (error) {
     remove();
@@ -65,22 +60,13 @@ export default async function setup(project: TestProject): Promise<(() => void) 
   return remove;
 }
 
-/** Builds the Go peer with each newer version that Go can fetch, and prints why the others are missing. */
-function newerGoPeers(directory: string): Partial<Record<GoVersion, string>> {
-  const built: Partial<Record<GoVersion, string>> = {};
-  for (const [version, tag] of Object.entries(NEWER) as [GoVersion, string][]) {
-    const binary = join(directory, `go-peer-${version}`);
-    let missing: string | undefined;
-    try {
-      missing = buildGoPeerWith(binary, tag, join(directory, `source-${version}`));
-    } catch (error) {
-      // The Go peer is written for the version in its go.mod, and may not compile with a newer one. The other suites still run.
-      missing = errorMessage(error).split('\n').slice(0, 3).join(' ');
-    }
-    if (missing === undefined) built[version] = binary;
-    else console.warn(`skipped: tests with the Go library ${tag}: ${missing}; a stand-in of ours plays its part`);
-  }
-  return built;
+/** Builds the Go peer with the older version. @returns its path, or '' after printing why Go cannot fetch that version. */
+function olderGoPeer(directory: string): string {
+  const binary = join(directory, `older-${PROGRAM}`);
+  const missing = buildGoPeerWith(binary, OLDER, join(directory, 'older-source'));
+  if (missing === undefined) return binary;
+  console.warn(`skipped: tests with the Go library ${OLDER}: ${missing}; a stand-in of ours plays its part`);
+  return '';
 }
 
 /** Bundles a program into one file of a directory. @returns its path. */

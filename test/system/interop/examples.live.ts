@@ -1,4 +1,7 @@
-/** Runs each of our examples in one cluster with its unmodified counterpart from the Go library's `examples/`, using their own commands. */
+/**
+ * Runs our examples in one cluster with their unmodified counterparts from the Go library's `examples/`, using their own commands.
+ * `kv` is left out, because its twin uses Go's own store.
+ */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -27,7 +30,7 @@ const goId = (theirs: Program) => theirs.prints(/(?:local node ID|Node ID:?) (\S
 
 describeWithGo('an example and its Go twin', () => {
   beforeAll(() => {
-    const names = ['basic', 'events', 'health', 'kv', 'leader', 'tagged', 'usermessages'];
+    const names = ['basic', 'events', 'health', 'leader', 'tagged', 'usermessages'];
     goBuild(
       `${folder}/`,
       names.map((name) => `github.com/paularlott/gossip/examples/${name}`),
@@ -82,25 +85,6 @@ describeWithGo('an example and its Go twin', () => {
     theirs.type('send tagb for you');
     await ours.prints(/says to tagb: for you/);
     expect(ours.printed + theirs.printed).not.toContain('not for you');
-  });
-
-  test('kv: writes and deletes replicate both ways', async () => {
-    const [ours, theirs] = await twins('kv');
-    const [our, go] = [await ourId(ours), await goId(theirs)];
-    await ours.answers('peers', new RegExp(`${go}.*alive`));
-    await theirs.answers('peers', new RegExp(`${our}.*alive`, 'i'));
-    ours.type('set colour bright green');
-    await theirs.answers('get colour', /Value: bright green/);
-    theirs.type('set shape round');
-    await ours.prints(/shape is now round/);
-    theirs.type('set colour blue');
-    await ours.prints(/colour is now blue/);
-    ours.type('delete shape');
-    await theirs.answers('get shape', /key not found/);
-    theirs.type('delete colour');
-    await ours.prints(/colour was deleted/);
-    ours.type('set size large');
-    await theirs.answers('keys', /Current keys: \[size\]/);
   });
 
   test('leader: ours elects a leader and reports the Go leader', async () => {

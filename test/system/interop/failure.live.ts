@@ -1,17 +1,9 @@
 /**
  * Crashes and restarts. A killed member of either kind becomes suspect, then dead, for both kinds of observer, and is alive again when it
- * returns with its id at a new address. One limit is the Go library's: v0.12.7 learns a known member's new address only from a pong at the
- * old one, so a Go observer receives from a moved member but cannot call it.
+ * returns with its id at a new address.
  */
 import { afterEach, expect, test } from 'vitest';
-import {
-  createHarness,
-  describeWithGoOrStandIn,
-  isoIsReal,
-  type Peer,
-  type PeerKind,
-  waitForAllAlive,
-} from './harness.js';
+import { createHarness, describeWithGoOrStandIn, type Peer, type PeerKind, waitForAllAlive } from './harness.js';
 
 /** Go: silent 1.5 s, scanned every 2 s, 15 s suspect, retried every second; the rest is for a loaded machine. */
 const DEAD_DEADLINE_MS = 40_000;
@@ -46,11 +38,16 @@ describeWithGoOrStandIn('a member that crashes', () => {
       await observer.waitForMembers([again], 'alive', 20_000);
     }
     await again.waitForMembers([go, iso], 'alive', 20_000);
-    if (isoIsReal) {
-      expect((await iso.members()).find((member) => member.id === again.id)?.address).toBe(again.address);
+    for (const observer of observers) {
+      expect((await observer.members()).find((member) => member.id === again.id)?.address).toBe(again.address);
     }
 
-    for (const [from, to] of [[again, go], [again, iso], ...(isoIsReal ? ([[iso, again]] as const) : [])] as const) {
+    for (const [from, to] of [
+      [again, go],
+      [again, iso],
+      [go, again],
+      [iso, again],
+    ] as const) {
       const data = `${from.kind} to ${to.kind}`;
       for (const reliable of [false, true]) {
         const type = reliable ? 141 : 140;

@@ -6,10 +6,13 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { describe, inject } from 'vitest';
-import { type GoVersion, VERSIONS } from '../../../tools/go-like/frame.js';
 
 /** What a peer runs: the Go library (or our stand-in, if that is unavailable), or our CLI. */
 export type PeerKind = 'go' | 'iso';
+
+/** The versions of the Go library that run live: the newest, and the last whose election has no votes. */
+const VERSIONS = ['0.34', '0.31'] as const;
+type GoVersion = (typeof VERSIONS)[number];
 
 /** A member as events and the `members` answer describe it. */
 interface MemberLine {
@@ -44,7 +47,7 @@ interface PeerOptions {
   kind: PeerKind;
   args?: readonly string[];
   join?: readonly (string | Peer)[];
-  /** For a Go peer: the version of the Go library. Default: 0.12, as in go.mod. */
+  /** For a Go peer: the version of the Go library. Default: 0.34, as in go.mod. */
   version?: GoVersion;
 }
 
@@ -80,6 +83,8 @@ export interface Peer {
 
 /** How long an ordinary exchange on loopback may take; far above what it needs, for a loaded machine. */
 const DEADLINE_MS = 10_000;
+/** On an overloaded machine, Node can take longer than that to load a program. */
+const START_MS = 40_000;
 
 const isoKind: PeerKind = process.env.ISO_KIND === 'go' ? 'go' : 'iso';
 
@@ -87,7 +92,7 @@ const isoKind: PeerKind = process.env.ISO_KIND === 'go' ? 'go' : 'iso';
 export const isoIsReal = isoKind === 'iso';
 
 const goPeer = inject('goPeer');
-const newerGoPeers = inject('newerGoPeers');
+const olderGoPeer = inject('olderGoPeer');
 const leafMember = inject('leafMember');
 const isoMain = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url));
 
@@ -99,7 +104,7 @@ const COMMANDS: Readonly<Record<PeerKind, readonly [string, ...string[]]>> = {
 
 /** The path of the Go peer for a version, or `undefined` if it is unavailable and the stand-in replaces it. */
 function goPeerOf(version: GoVersion): string | undefined {
-  return version === '0.12' ? goPeer || undefined : newerGoPeers[version];
+  return (version === '0.34' ? goPeer : olderGoPeer) || undefined;
 }
 
 /** `describe`, skipped if the Go library is unavailable. */
@@ -125,6 +130,8 @@ export interface Harness {
   startPeer(options: PeerOptions): Promise<Peer>;
   /** Starts a leaf of one of these gateways, with options of `leaf-member.ts`; it may not be attached yet. */
   startLeaf(gateways: readonly string[], args?: readonly string[]): Promise<Peer>;
+  /** Starts a script that prints and reads the same JSON lines. */
+  startScript(script: URL, args: readonly string[]): Promise<Peer>;
   /** Starts the peers concurrently, and returns them in the order of the options. */
   startPeers(options: readonly PeerOptions[]): Promise<Peer[]>;
   /** Kills the remaining peers and waits for each exit. */
@@ -139,7 +146,7 @@ export function createHarness(): Harness {
     const peer = wrap(child, kind, args);
     running.set(child, peer.exited);
     void peer.exited.then(() => running.delete(child));
-    const started = await peer.waitFor((event) => event.event === 'started');
+    const started = await peer.waitFor((event) => event.event === 'started', START_MS);
     return Object.assign(peer, { id: started.id ?? '', address: started.address ?? '' });
   };
   const startPeer = async (options: PeerOptions): Promise<Peer> => {
@@ -161,6 +168,7 @@ export function createHarness(): Harness {
       const args = [...gateways.flatMap((url) => ['--gateway', url]), ...options];
       return start(process.execPath, [leafMember, ...args], 'iso', args);
     },
+    startScript: (script, args) => start(process.execPath, [fileURLToPath(script), ...args], 'iso', args),
     startPeers: (options) => Promise.all(options.map(startPeer)),
     async endAll() {
       const exits = [...running.values()];

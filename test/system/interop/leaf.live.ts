@@ -262,7 +262,7 @@ describeLeaves('leaves', () => {
     });
   }
 
-  test('a leaf outlives its gateway, but keeps its old address', {
+  test('a leaf outlives its gateway, and Go peers follow it', {
     timeout: 90_000,
   }, async () => {
     const { go, other, iso, gateway, url } = await startCluster();
@@ -270,28 +270,20 @@ describeLeaves('leaves', () => {
     await waitForAllAlive([go, other, iso, gateway, second.gateway]);
     const leaf = await startLeaf([url, second.url], [go, other, iso, second.gateway]);
     const killedAt = performance.now();
-    const marks = [go, other].map((peer) => peer.events.length);
     gateway.kill();
     await gateway.exited;
-    for (const [index, peer] of [go, other].entries()) {
+    for (const peer of [go, other]) {
       await peer.waitForMembers([gateway], ['suspect', 'dead'], 30_000);
-      const from = marks[index] as number;
-      await peer.waitFor(
-        (event) => event.event === 'member' && event.id === leaf.id && event.state === 'alive',
-        30_000,
-        from,
-      );
-      console.log(
-        `go sees it alive again after ${Math.round(performance.now() - killedAt)} ms: ${peer.statesOf(leaf.id)}`,
-      );
+      await expect
+        .poll(() => lineOf(peer, leaf.id), { timeout: 30_000 })
+        .toMatchObject({ address: second.gateway.address, state: 'alive' });
+      console.log(`go follows after ${Math.round(performance.now() - killedAt)} ms: ${peer.statesOf(leaf.id)}`);
+      await asks(peer, leaf);
       await asks(leaf, peer);
       await sends(leaf, peer, true);
     }
     await broadcasts(leaf, [go, other, iso], {}, 190);
     await broadcasts(go, [leaf, iso], {}, 191);
     await asks(iso, leaf);
-    // A limit of the Go library: it learns a new address only from a response at the old one.
-    const answer = await go.call({ cmd: 'request', to: leaf.id, type: 130, data: 1, timeoutMs: 3_000 });
-    expect(answer).toMatchObject({ event: 'error' });
   });
 });

@@ -1,6 +1,6 @@
 /**
- * Every codec × plain, AES-128, AES-256 × none, snappy over sockets, and every codec over HTTP with a bearer token: one Go
- * peer and one of ours see each other alive, broadcast, send and request both ways.
+ * Every codec × plain, AES-128, AES-256 × none, snappy over sockets, and every codec with S2 and over HTTP with a bearer token:
+ * one Go peer and one of ours see each other alive, broadcast, send and request both ways.
  */
 import { afterEach, describe, expect, test } from 'vitest';
 import { createHarness, describeWithGoOrStandIn, type Peer, waitForAllAlive } from './harness.js';
@@ -33,12 +33,16 @@ describeWithGoOrStandIn('a Go peer and one of ours', () => {
             converse(codec, [...cipher.args, ...compressor.args]));
         }
       }
+      test('sockets, S2 at the Go peer', () => converse(codec, [], ['--compressor', 's2']));
       test('HTTP with bearer', () => converse(codec, http));
     });
   }
 
-  async function converse(codec: CodecPair, args: string[]): Promise<void> {
-    const go = await harness.startPeer({ kind: 'go', args: [...args, '--codec', codec.go, '--echo', '130'] });
+  async function converse(codec: CodecPair, args: string[], goArgs: string[] = []): Promise<void> {
+    const go = await harness.startPeer({
+      kind: 'go',
+      args: [...args, ...goArgs, '--codec', codec.go, '--echo', '130'],
+    });
     const iso = await harness.startPeer({
       kind: 'iso',
       args: [...args, '--codec', codec.iso, '--echo', '130'],

@@ -146,7 +146,7 @@ describeWithGoOrStandIn('payloads, Go to ours and ours to Go', () => {
       });
 
       test('from 0 bytes to 300 KB', async () => {
-        const pair = await converse(codec, ['--compressor', 'snappy']);
+        const pair = await converse(codec, ['--compressor', 's2'], ['--compressor', 'snappy']);
         for (const size of sizes) {
           for (const [from, to] of pair) {
             for (const data of [noise(size), 'x'.repeat(size)]) {
@@ -163,10 +163,10 @@ describeWithGoOrStandIn('payloads, Go to ours and ours to Go', () => {
     });
   }
 
-  async function converse(codec: CodecPair, args: string[] = []): Promise<[Peer, Peer][]> {
-    const echo = ['--echo', '130', ...args];
-    const go = await harness.startPeer({ kind: 'go', args: [...echo, '--codec', codec.go] });
-    const iso = await harness.startPeer({ kind: 'iso', args: [...echo, '--codec', codec.iso], join: [go] });
+  async function converse(codec: CodecPair, goArgs: string[] = [], isoArgs: string[] = []): Promise<[Peer, Peer][]> {
+    const echo = ['--echo', '130'];
+    const go = await harness.startPeer({ kind: 'go', args: [...echo, ...goArgs, '--codec', codec.go] });
+    const iso = await harness.startPeer({ kind: 'iso', args: [...echo, ...isoArgs, '--codec', codec.iso], join: [go] });
     await waitForAllAlive([go, iso]);
     return [
       [go, iso],

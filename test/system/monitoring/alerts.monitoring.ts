@@ -29,7 +29,7 @@ const FAULTS: [alert: string, Series][] = [
   ['IsogossipMessagesLost', { messages_possibly_lost_total: '0+1x30' }],
   ['IsogossipMessagesLost', { broadcast_gaps_total: '0+1x30' }],
   ['IsogossipMessagesLost', { channels_links_lost_total: '0+1x30' }],
-  ['IsogossipKeyNeedsRotation', { packets_sealed_total: '0+80000000x30' }],
+  ['IsogossipKeyNeedsRotation', { packets_sealed_total: '0+20000000000x30' }],
 ];
 
 function promtool(...args: string[]): void {

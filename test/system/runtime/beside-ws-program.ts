@@ -91,7 +91,7 @@ async function visitOtherPath(): Promise<void> {
       const response = new ServerResponse(request);
       response.assignSocket(socket as Socket);
       await setImmediate();
-      socket.destroy(new Error('reset'));
+      socket.on('error', () => {}).destroy(new Error('reset'));
       resolve(response.write('page'));
     });
   });
@@ -119,6 +119,6 @@ const results = {
   writesLate: await visit(writesLate, false),
   detaches: await visit(detaches, false),
 };
-if ('Deno' in globalThis) await visitOtherPath();
+await visitOtherPath();
 console.log(JSON.stringify(results));
 process.exit();

@@ -31,8 +31,8 @@ if (ownServer) {
   leaves.push({ ...leaf, name: 'websocket, own server', gateways });
 }
 const report = await runContracts(runtime, {
-  // An export condition gives Deno the WebCrypto build, because its node:crypto has no AES-192-GCM.
-  ciphers: deno ? [] : nodeCipherKinds,
+  // Deno's node:crypto has no AES-192-GCM, so such a key gets the WebCrypto version, which has its own run.
+  ciphers: deno ? nodeCipherKinds.map((kind) => ({ ...kind, keyBytes: [16, 32] })) : nodeCipherKinds,
   transports: [socketKind, httpKind, webSocketKind, ...ownKinds],
   leaves,
   watch: (uncaught) => void process.on('unhandledRejection', uncaught).on('uncaughtException', uncaught),

@@ -1,24 +1,23 @@
 /**
- * Runs the examples for Deno, Bun and workerd with the commands of their READMEs. Each joins a member in Node, does its
- * work, and leaves.
+ * Runs the examples for Deno and Bun with the commands of their READMEs, and the member of the Cloudflare page. Each
+ * works with a member in Node.
  */
 import { expect, test, vi } from 'vitest';
 import { aesGcm } from '../../../src/cipher/aes-gcm.js';
-import { clientStreams, connect } from '../../../src/client/index.js';
+import { connect } from '../../../src/client/index.js';
 import type { Cluster } from '../../../src/cluster/cluster.js';
 import { createCluster } from '../../../src/cluster/create-cluster.js';
 import type { Member } from '../../../src/cluster/events.js';
 import { deflate } from '../../../src/compressor/deflate.js';
-import { defineMessage, defineRequest, defineStream } from '../../../src/messages/message.js';
+import { defineMessage, defineRequest } from '../../../src/messages/message.js';
 import { createChannels } from '../../../src/modules/channel/index.js';
-import { createStore } from '../../../src/modules/store/store.js';
 import { socketTransport } from '../../../src/transport/socket/socket.node.js';
 import type { Transport } from '../../../src/transport/transport.js';
 import { webSocketListener } from '../../../src/transport/websocket/listener.node.js';
 import { webSocketTransport } from '../../../src/transport/websocket/websocket.js';
 import { blocksOf } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
-import { after, runEdgeExample, runExample, runInWorkerd } from './members-hosts.js';
+import { after, runExample, runInWorkerd } from './members-hosts.js';
 
 const chat = defineMessage<string>('chat');
 const echo = defineRequest<unknown, string>('echo');
@@ -91,91 +90,53 @@ test.each([
   await service.ended;
 });
 
-const SECRETS = { KEY: Buffer.from(KEY).toString('hex'), TICKET: 'a secret' };
-
-test.each([
-  ['not set', {}],
-  ['invalid', { KEY: `${SECRETS.KEY}0` }],
-])('the edge example reports a key that is %s', async (problem, key) => {
+/** Starts the member of the Cloudflare page. @returns its host. */
+async function startObject(variables: Record<string, string> = {}): Promise<string> {
+  const program = blocksOf('docs/integrations/cloudflare.md').find(({ language }) => language === 'js')?.code;
+  const login = `const authorize = ({ ticket }) => ticket === 'a secret' && { user: 'ada' };`;
   const port = await freePort();
-  await runEdgeExample(port, { TICKET: SECRETS.TICKET, ...key });
-  const response = await fetch(`http://127.0.0.1:${port}/`);
-  expect([response.status, await response.text()]).toEqual([
-    503,
-    expect.stringContaining(`the secret KEY is ${problem}`),
-  ]);
-  const outsider = await start(overWebSocket(), 'outsider');
-  await expect(outsider.join(`ws://127.0.0.1:${port}/member`)).rejects.toMatchObject({ code: 'ERR_JOIN_FAILED' });
-});
+  await runInWorkerd(program + login, port, { CLUSTER_KEY: ` ${Buffer.from(KEY).toString('hex')}\n`, ...variables });
+  return `127.0.0.1:${port}`;
+}
 
-test.each([
-  ['set', SECRETS],
-  ['missing', { KEY: Buffer.from(KEY).toString('base64') }],
-])('the edge example shows outsiders nothing, with its ticket %s', async (_name, secrets) => {
-  const port = await freePort();
-  await runEdgeExample(port, secrets);
-  expect(await (await fetch(`http://127.0.0.1:${port}/`)).text()).toBe('running\n');
-  const outsider = await start(overWebSocket(), 'outsider');
-  await expect(outsider.join(`ws://127.0.0.1:${port}/member`)).rejects.toMatchObject({ code: 'ERR_JOIN_FAILED' });
-  for (const ticket of [undefined, 'a Secret', 'undefined']) {
-    await expect(attach(`ws://127.0.0.1:${port}/gossip`, ticket)).rejects.toMatchObject({ code: 'ERR_JOIN_REJECTED' });
-  }
-});
+async function startWithKey(): Promise<Cluster> {
+  const node = await createCluster({ transport: overWebSocket(), cipher: aesGcm([KEY]) });
+  after(() => node.close());
+  return node;
+}
 
-/** Checks that a client of a Durable Object gets the messages and store writes of `node`, and a stream. */
-async function expectLobby(node: Cluster, port: number) {
-  const client = connect({ gateways: [`ws://127.0.0.1:${port}/gossip`], ticket: SECRETS.TICKET });
+/** Checks that a client of the Durable Object gets the messages of `node`. */
+async function expectLobby(node: Cluster, host: string): Promise<void> {
+  const addresses = () => node.members({ state: 'alive' }).map(({ address }) => address);
+  await vi.waitFor(() => expect(addresses()).toContain(`ws://${host}/member`), 15_000);
+  const client = connect({ gateways: [`ws://${host}/gossip`], ticket: 'a secret' });
   after(() => client.close());
   const channels = createChannels(node);
-  const store = await createStore(node, { serverOnly: true });
-  const received: unknown[] = [];
   const lobby = await client.subscribe('lobby');
+  const received: string[] = [];
   lobby.on(chat, ({ data }) => received.push(data));
-  lobby.on('state', (entries) => received.push(entries.get('topic')));
-  store.map('lobby').set('topic', 'Ideas');
+  await vi.waitFor(async () => expect(await channels.count('lobby')).toMatchObject({ users: 1 }), 15_000);
   await channels.publish('lobby', chat, 'hello');
-  for await (const number of await clientStreams(client).open(defineStream('countdown'), null)) received.push(number);
-  await vi.waitFor(() => expect(received).toEqual(expect.arrayContaining(['Ideas', 'hello', 3, 2, 1])), 15_000);
+  await vi.waitFor(() => expect(received).toEqual(['hello']), 15_000);
   await expect(client.subscribe('other')).rejects.toMatchObject({ code: 'ERR_REFUSED' });
-  return { client, store };
 }
 
 test('the documented Durable Object serves members and clients', async () => {
-  const program = blocksOf('docs/integrations/cloudflare.md')[0]?.code.replace(
-    'env.CLUSTER_KEY',
-    `' ${SECRETS.KEY}\\n'`,
-  );
-  const sessions = `const sessions = { find: (ticket) => ticket === '${SECRETS.TICKET}' && { id: 'ada' } };`;
-  const port = await freePort();
-  await runInWorkerd(program + sessions, port);
-  const node = await createCluster({ transport: overWebSocket(), cipher: aesGcm([KEY]) });
-  after(() => node.close());
-  await vi.waitFor(() => node.join(`ws://127.0.0.1:${port}/member`), { timeout: 15_000, interval: 200 });
-  expect(node.members({ state: 'alive' }).map(({ address }) => address)).toContain(`ws://127.0.0.1:${port}/member`);
-  await expectLobby(node, port);
-  const stranger = connect({ gateways: [`ws://127.0.0.1:${port}/gossip`], ticket: 'wrong' });
+  const [host, node] = [await startObject(), await startWithKey()];
+  await vi.waitFor(() => node.join(`ws://${host}/member`), { timeout: 15_000, interval: 200 });
+  await expectLobby(node, host);
+  const stranger = connect({ gateways: [`ws://${host}/gossip`], ticket: 'wrong' });
   after(() => stranger.close());
   await expect(stranger.whenReady()).rejects.toMatchObject({ code: 'ERR_REFUSED' });
-  await expect(attach(`ws://127.0.0.1:${port}/gossip`, SECRETS.TICKET)).rejects.toThrow('admits only clients');
+  await expect(attach(`ws://${host}/gossip`, 'a secret')).rejects.toThrow('admits only clients');
+  const outsider = await start(overWebSocket(), 'outsider');
+  await expect(outsider.join(`ws://${host}/member`)).rejects.toMatchObject({ code: 'ERR_JOIN_FAILED' });
 });
 
-test('the edge object joins over WebSocket and admits pages', async () => {
-  const node = await createCluster({ transport: overWebSocket(), cipher: aesGcm([KEY]), metadata: { name: 'node' } });
-  after(() => node.close());
-  const port = await freePort();
-  await runEdgeExample(port, { ...SECRETS, SEED: node.address });
+test('the documented Durable Object joins its seed', async () => {
+  const node = await startWithKey();
+  const host = await startObject({ SEED: node.address });
   // Nothing runs before the first request.
-  await (await fetch(`http://127.0.0.1:${port}/`)).text();
-  const member = await named(node, 'edge');
-  expect(member.address).toBe(`ws://127.0.0.1:${port}/member`);
-  const leaf = await attach(`ws://127.0.0.1:${port}/gossip`, SECRETS.TICKET);
-  await vi.waitFor(() => expect(leaf.member(node.id)).toMatchObject({ address: node.id, state: 'alive' }), 15_000);
-  expect(await named(node, 'leaf')).toMatchObject({ id: leaf.id, via: member.id });
-  await heard(leaf, node, 'from the page');
-  await heard(node, leaf, 'to the page');
-
-  const { client, store } = await expectLobby(node, port);
-  await client.request(defineRequest('setTopic'), 'Plans');
-  await vi.waitFor(() => expect(store.map('lobby').get('topic')).toBe('Plans'), 15_000);
-  await expect(client.request(defineRequest('setTopic'), 7)).rejects.toMatchObject({ code: 'invalid' });
+  await (await fetch(`http://${host}/`)).text();
+  await expectLobby(node, host);
 });

@@ -138,13 +138,13 @@ export const inBun =
   async (join) =>
     startMember([...BUN, await bundleForProcess('members-bun'), how, ...(join ? [join] : [])]);
 
-/** Bundles and starts a worker with its Durable Objects. */
-async function startWorkerd(
+/** Bundles a worker. @returns the options of Miniflare for it. */
+async function workerOptions(
   source: BuildOptions,
   bindings: Record<string, string>,
   port: number,
-  durableObjects: Record<string, string> = { MEMBER: 'Member' },
-): Promise<Miniflare> {
+  classes: Record<string, string>,
+) {
   const { outputFiles } = await build({
     ...source,
     bundle: true,
@@ -152,24 +152,36 @@ async function startWorkerd(
     format: 'esm',
     platform: 'browser',
     conditions: ['workerd', 'worker'],
+    external: ['cloudflare:workers'],
     target: 'es2022',
     // Hides warnings about our own package that esbuild would suppress in node_modules.
     logLevel: 'error',
   });
-  const miniflare = new workerd.Miniflare(
-    workerd.convertV4MiniflareOptions({
-      cf: false,
-      host: '127.0.0.1',
-      port,
-      modules: true,
-      script: outputFiles?.[0]?.text as string,
-      bindings,
-      compatibilityDate: '2026-04-01',
-      durableObjects,
-    }),
-  );
+  return workerd.convertV4MiniflareOptions({
+    cf: false,
+    host: '127.0.0.1',
+    port,
+    modules: true,
+    script: outputFiles?.[0]?.text as string,
+    bindings,
+    compatibilityDate: '2026-12-25',
+    durableObjects: Object.fromEntries(
+      Object.entries(classes).map(([name, className]) => [name, { className, useSQLite: true }]),
+    ),
+  });
+}
+
+/** Starts a worker with its Durable Objects. `restart` replaces the process, and keeps their storage. */
+export async function startWorkerd(
+  source: BuildOptions,
+  bindings: Record<string, string>,
+  port: number,
+  classes: Record<string, string> = { MEMBER: 'Member' },
+): Promise<Miniflare & { restart(): Promise<void> }> {
+  const options = await workerOptions(source, bindings, port, classes);
+  const miniflare = new workerd.Miniflare(options);
   await miniflare.ready;
-  return miniflare;
+  return Object.assign(miniflare, { restart: () => miniflare.setOptions(options) });
 }
 
 /** A member in a Durable Object, with hibernating or standard sockets. */
@@ -195,10 +207,10 @@ async function runProgram(name: string, program: string, [command = '', ...args]
 
 export const runInDeno = (program: string) => runProgram('page-deno', program, DENO);
 export const runInBun = (program: string) => runProgram('page-bun', program, BUN);
-export const runInWorkerd = async (program: string, port: number) => {
+export const runInWorkerd = async (program: string, port: number, variables: Record<string, string> = {}) => {
   const miniflare = await startWorkerd(
     { stdin: { contents: program, resolveDir: ROOT } },
-    { URL: `ws://127.0.0.1:${port}/` },
+    { URL: `ws://127.0.0.1:${port}/`, ...variables },
     port,
   );
   after(() => miniflare.dispose());
@@ -210,13 +222,6 @@ export async function runExample(runtime: 'deno' | 'bun', env: Record<string, st
   const args = new RegExp(`^${runtime} (.*)$`, 'm').exec(readme)?.[1]?.split(' ') ?? [];
   const settings = Object.entries(env).map((entry) => entry.join('='));
   return startProcess('env', [...settings, binary(runtime === 'deno' ? 'deno/deno' : 'bun/bin/bun.exe'), ...args]);
-}
-
-/** The worker of the edge example, with its variables and secrets. */
-export async function runEdgeExample(port: number, variables: Record<string, string>): Promise<void> {
-  const bindings = { URL: `ws://127.0.0.1:${port}`, ...variables };
-  const miniflare = await startWorkerd({ entryPoints: [`${ROOT}examples/edge/worker.js`] }, bindings, port);
-  after(() => miniflare.dispose());
 }
 
 /** A worker of this folder, until the test ends. */

@@ -4,21 +4,11 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, test } from 'vitest';
 import { after, BUN, bundleForProcess, DENO, startProcess } from './members-hosts.js';
-import { HAS_OLD_VERSIONS, OLDEST_BUN, OLDEST_DENO } from './old-versions.js';
 
-const MET = /^met$/;
-const NAMED = /proxy in HTTP_PROXY unless NO_PROXY lists 127\.0\.0\.1/;
-const RUNTIMES = [
-  { name: 'Bun', command: BUN, plain: MET },
-  { name: 'Deno', command: DENO, plain: MET },
-];
-if (HAS_OLD_VERSIONS)
-  RUNTIMES.push(
-    { name: 'old Bun', command: OLDEST_BUN, plain: NAMED },
-    { name: 'old Deno', command: OLDEST_DENO, plain: NAMED },
-  );
-
-test.each(RUNTIMES)('$name avoids the proxy, or names it', { timeout: 90_000 }, async ({ command, plain }) => {
+test.each([
+  ['Bun', BUN],
+  ['Deno', DENO],
+])('%s avoids the proxy, or names it', { timeout: 90_000 }, async (_name, command) => {
   const proxy = createServer((_request, response) => response.writeHead(403).end()).listen(0, '127.0.0.1');
   after(() => proxy.close().closeAllConnections());
   await once(proxy, 'listening');
@@ -33,7 +23,7 @@ test.each(RUNTIMES)('$name avoids the proxy, or names it', { timeout: 90_000 }, 
     program,
   ]);
   expect(JSON.parse(line)).toEqual({
-    plain: expect.stringMatching(plain),
+    plain: 'met',
     secure: expect.stringContaining('proxy in HTTPS_PROXY unless NO_PROXY lists 127.0.0.1'),
   });
 });

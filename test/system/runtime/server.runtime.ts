@@ -1,4 +1,4 @@
-/** One unchanged application of `startServer` as replicas on Node, Bun and Deno, old and new, each with one port. */
+/** One unchanged application of `startServer` as replicas on Node, Bun and Deno, each with one port. */
 import { createConnection } from 'node:net';
 import { expect, test, vi } from 'vitest';
 import { connect as connectCli } from '../../../src/cli/connect.js';
@@ -7,7 +7,6 @@ import { defineMessage, defineRequest } from '../../../src/index.js';
 import { blocksOf } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
 import { after, BUN, bundleForProcess, DENO, runInBun, runInDeno, startProcess } from './members-hosts.js';
-import { HAS_OLD_VERSIONS, OLDEST_BUN, OLDEST_DENO } from './old-versions.js';
 
 const note = defineMessage<string>('note');
 const whoAmI = defineRequest<null, string>('whoAmI');
@@ -15,18 +14,16 @@ const KEY = 'ab'.repeat(32);
 const UPGRADE = 'Upgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13';
 const HANDSHAKE = `GET /gossip HTTP/1.1\r\nHost: a\r\n${UPGRADE}\r\nSec-WebSocket-Key: ${'A'.repeat(22)}==\r\n\r\n`;
 const WAIT = { timeout: 60_000, interval: 100 };
-const FLEETS = [{ age: 'current', bun: BUN, deno: DENO }];
-if (HAS_OLD_VERSIONS) FLEETS.push({ age: 'old', bun: OLDEST_BUN, deno: OLDEST_DENO });
 
 const assignments = (env: object) => Object.entries(env).map(([name, value]) => `${name}=${value}`);
 
-test.each(FLEETS)('$age runtimes form one cluster on one port each', { timeout: 180_000 }, async ({ bun, deno }) => {
+test('the runtimes form one cluster on one port each', { timeout: 180_000 }, async () => {
   const hosts = [
     [[process.execPath], 'attach'],
-    [bun, 'fetch'],
-    [bun, 'attach'],
-    [deno, 'fetch'],
-    [deno, 'attach'],
+    [BUN, 'fetch'],
+    [BUN, 'attach'],
+    [DENO, 'fetch'],
+    [DENO, 'attach'],
   ] as const;
   const program = await bundleForProcess('server-program');
   const ports = await Promise.all(hosts.map(() => freePort()));
@@ -110,15 +107,19 @@ test.each([
   await expect(client.request(whoAmI, null)).rejects.toMatchObject({ code: 'ERR_REFUSED' });
 });
 
-test('Deno refuses a key of 24 bytes at the start', async () => {
-  const program = await bundleForProcess('server-program');
-  const started = startProcess('env', [`ISOGOSSIP_KEY=${'ab'.repeat(24)}`, ...DENO, program]);
-  await expect(started).rejects.toThrow(/does not support keys of 24 bytes/);
+test('Deno starts with a key of 24 bytes', async () => {
+  const [program, port] = [await bundleForProcess('server-program'), await freePort()];
+  const join = `ws://127.0.0.1:${port}`;
+  const env = { ISOGOSSIP_KEY: 'ab'.repeat(24), ISOGOSSIP_JOIN: join, ISOGOSSIP_REPLICAS: 1, PORT: port };
+  await startProcess('env', [...assignments(env), ...DENO, program, 'fetch']);
+  const admin = await connectCli({ timeout: '15000' }, { ISOGOSSIP_KEY: env.ISOGOSSIP_KEY, ISOGOSSIP_JOIN: join });
+  after(() => admin.close());
+  expect(await admin.members()).toHaveLength(1);
 });
 
-test.each(FLEETS)('with attach, $age Deno ends an oversized frame early', { timeout: 90_000 }, async ({ deno }) => {
+test('with attach, Deno ends an oversized frame early', { timeout: 90_000 }, async () => {
   const port = await freePort();
-  await startProcess('env', [`PORT=${port}`, ...deno, await bundleForProcess('server-program'), 'attach']);
+  await startProcess('env', [`PORT=${port}`, ...DENO, await bundleForProcess('server-program'), 'attach']);
   const socket = createConnection(port, '127.0.0.1').on('error', () => {});
   after(() => socket.destroy());
   socket.write(HANDSHAKE);
@@ -131,21 +132,17 @@ test.each(FLEETS)('with attach, $age Deno ends an oversized frame early', { time
   expect(Buffer.concat(received).toString('hex')).toMatch(/880203f1$/);
 });
 
-test.each(FLEETS)(
-  'with attach, $age Deno survives connections that are reset',
-  { timeout: 90_000 },
-  async ({ deno }) => {
-    const port = await freePort();
-    const program = await bundleForProcess('server-program');
-    const { ended, interrupt } = await startProcess('env', [`PORT=${port}`, ...deno, program, 'attach']);
-    for (let count = 0; count < 30; count++) {
-      const socket = createConnection(port, '127.0.0.1').on('error', () => {});
-      socket.write(HANDSHAKE);
-      // A masked close frame with the code 1000, to which the server responds.
-      socket.once('data', () => socket.write(Buffer.from('88820000000003e8', 'hex'), () => socket.resetAndDestroy()));
-      await new Promise((resolve) => socket.once('close', resolve));
-    }
-    interrupt();
-    await expect(ended).resolves.toHaveLength(1);
-  },
-);
+test('with attach, Deno survives connections that are reset', { timeout: 90_000 }, async () => {
+  const port = await freePort();
+  const program = await bundleForProcess('server-program');
+  const { ended, interrupt } = await startProcess('env', [`PORT=${port}`, ...DENO, program, 'attach']);
+  for (let count = 0; count < 30; count++) {
+    const socket = createConnection(port, '127.0.0.1').on('error', () => {});
+    socket.write(HANDSHAKE);
+    // A masked close frame with the code 1000, to which the server responds.
+    socket.once('data', () => socket.write(Buffer.from('88820000000003e8', 'hex'), () => socket.resetAndDestroy()));
+    await new Promise((resolve) => socket.once('close', resolve));
+  }
+  interrupt();
+  await expect(ended).resolves.toHaveLength(1);
+});

@@ -12,24 +12,20 @@ import { blocksOf, ROOT } from '../../support/io/docs.js';
 import { freePort } from '../../support/io/free-port.js';
 import { Program } from '../../support/io/program.js';
 import { BUN, DENO } from './members-hosts.js';
-import { HAS_OLD_VERSIONS, OLDEST_BUN, OLDEST_DENO } from './old-versions.js';
 
 const WAIT = { timeout: 30_000, interval: 20 };
 const NODE = [process.execPath];
 const RUNTIMES = { Node: NODE, Bun: BUN, Deno: DENO };
-const OLD_RUNTIMES = HAS_OLD_VERSIONS ? { 'old Bun': OLDEST_BUN, 'old Deno': OLDEST_DENO } : {};
 const REPLICA = `${ROOT}test/support/io/shutdown-replica.mjs`;
 
 type Recipe = [kind: string, api: string, runtime: string, command: string[]];
-const recipesOn = (runtimes: Record<string, string[] | undefined>) =>
-  Object.entries(runtimes).flatMap(([name, command]) =>
-    ['plain', 'server'].flatMap((kind) =>
-      ['node:http', ...(name === 'Node' ? [] : ['serve'])].map((api) => [kind, api, name, command] as Recipe),
-    ),
-  );
+const RECIPES = Object.entries(RUNTIMES).flatMap(([name, command]) =>
+  ['plain', 'server'].flatMap((kind) =>
+    ['node:http', ...(name === 'Node' ? [] : ['serve'])].map((api) => [kind, api, name, command] as Recipe),
+  ),
+);
 const ON_NODE: Recipe = ['plain', 'node:http', 'Node', NODE];
 
-/** It sends no request, because old Deno never responds on a connection that arrives while its port closes. */
 const refuses = (port: number) =>
   new Promise<boolean>((resolve) => {
     const socket = createConnection(port, '127.0.0.1', () => {
@@ -85,54 +81,50 @@ async function start(
   return { program, port, changes, visit, hold, probe };
 }
 
-describe.for(recipesOn({ ...RUNTIMES, ...OLD_RUNTIMES }))(
-  'a %s service with %s on %s',
-  { concurrent: true, timeout: 90_000 },
-  (recipe) => {
-    const [kind, api, runtime] = recipe;
-    const staysOpen = api === 'serve' && runtime.includes('Deno');
+describe.for(RECIPES)('a %s service with %s on %s', { concurrent: true, timeout: 90_000 }, (recipe) => {
+  const [kind, api, runtime] = recipe;
+  const staysOpen = api === 'serve' && runtime === 'Deno';
 
-    test('serves on after SIGTERM, and finishes open requests', async (context) => {
-      const { expect } = context;
-      const options = { noticeMs: 3000, requestsMs: 30_000 };
-      const { program, port, changes, visit, hold, probe } = await start(recipe, context, { options });
-      const socket = createConnection(port, '127.0.0.1');
-      context.onTestFinished(() => void socket.destroy());
-      // HAProxy's probe has no Host.
-      socket.write('GET /gossip/ready HTTP/1.0\r\n\r\n');
-      expect(String(await once(socket, 'data'))).toMatch(/^HTTP\S+ 200/);
-      const gateways = `ws://127.0.0.1:${port}/gossip`;
-      const client = kind === 'server' ? connect({ gateways, logger: {} }) : undefined;
-      context.onTestFinished(() => client?.close());
-      await client?.request(defineRequest('echo'), 1);
-      const statuses: string[] = [];
-      client?.on('status', ({ status }) => statuses.push(status));
-      const [open, streamed] = await Promise.all([hold('/held'), hold('/held/stream')]);
+  test('serves on after SIGTERM, and finishes open requests', async (context) => {
+    const { expect } = context;
+    const options = { noticeMs: 3000, requestsMs: 30_000 };
+    const { program, port, changes, visit, hold, probe } = await start(recipe, context, { options });
+    const socket = createConnection(port, '127.0.0.1');
+    context.onTestFinished(() => void socket.destroy());
+    // HAProxy's probe has no Host.
+    socket.write('GET /gossip/ready HTTP/1.0\r\n\r\n');
+    expect(String(await once(socket, 'data'))).toMatch(/^HTTP\S+ 200/);
+    const gateways = `ws://127.0.0.1:${port}/gossip`;
+    const client = kind === 'server' ? connect({ gateways, logger: {} }) : undefined;
+    context.onTestFinished(() => client?.close());
+    await client?.request(defineRequest('echo'), 1);
+    const statuses: string[] = [];
+    client?.on('status', ({ status }) => statuses.push(status));
+    const [open, streamed] = await Promise.all([hold('/held'), hold('/held/stream')]);
 
-      program.kill('SIGTERM');
-      await expect.poll(probe, WAIT).toMatch(/^503/);
-      program.kill('SIGINT');
-      expect(await visit('/'), program.printed).toBe('200 close small');
-      if (api === 'serve') expect(await visit('/redirect')).toMatch(/^302 close/);
+    program.kill('SIGTERM');
+    await expect.poll(probe, WAIT).toMatch(/^503/);
+    program.kill('SIGINT');
+    expect(await visit('/'), program.printed).toBe('200 close small');
+    if (api === 'serve') expect(await visit('/redirect')).toMatch(/^302 close/);
 
-      if (staysOpen) await expect.poll(() => visit('/', false), WAIT).toMatch(/^503/);
-      else await vi.waitUntil(() => refuses(port), WAIT);
-      if (staysOpen && client) expect(await visit('/gossip/live', false)).toMatch(/^200/);
-      program.kill('SIGTERM');
-      if (client) expect([await client.request(defineRequest('echo'), 2), statuses]).toEqual([2, []]);
-      open.respond();
-      expect(await open.response, program.printed).toBe('200 close late');
-      await sleep(500);
-      streamed.respond();
-      expect(await streamed.response, program.printed).toMatch(/^200 \S+ first late$/);
-      expect(await program.ended, program.printed).toBe(0);
-      expect(program.printed.match(/beforeExit: .*/g)).toEqual(['beforeExit: closed']);
-      await expect.poll(() => changes, WAIT).toEqual(['left']);
-    });
-  },
-);
+    if (staysOpen) await expect.poll(() => visit('/', false), WAIT).toMatch(/^503/);
+    else await vi.waitUntil(() => refuses(port), WAIT);
+    if (staysOpen && client) expect(await visit('/gossip/live', false)).toMatch(/^200/);
+    program.kill('SIGTERM');
+    if (client) expect([await client.request(defineRequest('echo'), 2), statuses]).toEqual([2, []]);
+    open.respond();
+    expect(await open.response, program.printed).toBe('200 close late');
+    await sleep(500);
+    streamed.respond();
+    expect(await streamed.response, program.printed).toMatch(/^200 \S+ first late$/);
+    expect(await program.ended, program.printed).toBe(0);
+    expect(program.printed.match(/beforeExit: .*/g)).toEqual(['beforeExit: closed']);
+    await expect.poll(() => changes, WAIT).toEqual(['left']);
+  });
+});
 
-describe.for(recipesOn(RUNTIMES).filter(([kind]) => kind === 'plain'))(
+describe.for(RECIPES.filter(([kind]) => kind === 'plain'))(
   'a %s service with %s on %s',
   { concurrent: true, timeout: 90_000 },
   (recipe) => {

@@ -1,4 +1,4 @@
-/** Test clusters on Deno, where `aesGcm` is asynchronous and mock timers replace more than elsewhere. */
+/** Test clusters on Deno, where `aesGcm` is asynchronous for 24 bytes, and mock timers replace more than elsewhere. */
 import { expect, test } from 'vitest';
 import { bundleForProcess, DENO, startProcess } from './members-hosts.js';
 

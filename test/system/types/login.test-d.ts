@@ -24,6 +24,26 @@ declare function find(id: string | undefined): Promise<Account | undefined>;
 const day = defineMessage<Date, string, 'day'>('day');
 const count = defineMessage<number, number, 'count'>('count');
 
+test('a filter gets the types of the session and the row', async () => {
+  const rows = [{ id: 'a', owner: 'ada' }];
+  await startServer({
+    authorize: () => ({ user: account.id, session: account }),
+    sharedState: {
+      load: async (channel) => rows.filter(({ id }) => id === channel).map((row) => [row.id, row]),
+      filter(from, row) {
+        expectTypeOf(from.session).toEqualTypeOf<Account>();
+        expectTypeOf(row).toEqualTypeOf<{ id: string; owner: string }>();
+        return true;
+      },
+    },
+  });
+  await createGateway(cluster, {
+    sharedState: { load: () => new Map([['a', account]]), filter: (_from, row) => row.role === 'admin' },
+  });
+  // @ts-expect-error keys are strings
+  await startServer({ sharedState: { load: () => new Map([[1, account]]) } });
+});
+
 test('callbacks and handlers get the type of the session', async () => {
   const server = await startServer({
     expose: [day],

@@ -37,6 +37,6 @@ test('untyped values and changes are unknown', () => {
   expectTypeOf(store.entries<number>()).toEqualTypeOf<[string, number][]>();
   store.watch({ prefix: '' }, (change) => expectTypeOf(change).toEqualTypeOf<StoreChange>());
   expectTypeOf<StoreChange['value']>().toBeUnknown();
-  // @ts-expect-error: neither a number nor a majority
-  store.set('k', 1, { acks: 'all' });
+  // @ts-expect-error: not a number
+  store.set('k', 1, { acks: 'majority' });
 });

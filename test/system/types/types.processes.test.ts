@@ -63,8 +63,10 @@ function programs(): Map<string, { code: string; title: string }> {
     if ((language !== 'ts' && language !== 'js') || usesFramework(code)) continue;
     // `npm run test:monitoring` installs that page's SDKs, and compiles it.
     if (page === MONITORING_PAGE) continue;
-    // Its files depend on zod. `test/system/browsers/rooms-guide.browser.ts` compiles them.
+    // Its files depend on zod, pg and React. `test/system/browsers/rooms-guide.browser.ts` compiles them.
     if (page === 'docs/guide/rooms.md') continue;
+    // `test/system/runtime/cloudflare.runtime.ts` compiles them with Cloudflare's types.
+    if (page === 'docs/integrations/cloudflare.md') continue;
     if (quotesApplication(page)) continue;
     const title = `${page}: ${section}`;
     const slug = title.replace(/\W+/g, '-');

@@ -4,7 +4,6 @@ import { OLDEST_CLIENT_REVISION } from '../../../src/base/features.js';
 import type { GatewayOptions } from '../../../src/gateway/gateway.js';
 import type { Cluster } from '../../../src/index.js';
 import { Calls } from '../../../src/subscriptions/calls.js';
-import { admitLeaves } from '../../support/trusting.js';
 import { bothWays, describeReleases, today, type Version } from './versions.js';
 
 const SOON = { timeout: 10_000 };
@@ -27,7 +26,7 @@ async function startServer(version: Version, seed?: Cluster, more: Pick<GatewayO
   const { url } = await version['./gateway'].createGateway(cluster, {
     listen: version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' }),
     channels,
-    expose: [chat, whoami, ...admitLeaves(version)],
+    expose: [chat, whoami, { leaves: 'none' }],
     authorize: ({ ticket }) => ({ user: ticket }),
     authorizeChannel: (_, name) => name === 'room',
     ...more,
@@ -64,22 +63,19 @@ await describeReleases('clients and gateways of both versions', (released) => {
     },
   );
 
-  test('released pages and servers see what onPresence has replaced', async () => {
-    const old = await startServer(released);
-    const { url } = await startServer(today, old.cluster, {
+  test.each(bothWays(released))('$name pages and servers see what onPresence has replaced', async (own, other) => {
+    const old = await startServer(own);
+    const { url } = await startServer(other, old.cluster, {
       onPresence: ({ state, from, replace }) => replace(`${from.user} is ${state}`),
     });
-    const transport = released['./transport/websocket'].webSocketTransport({ gateways: [url], ticket: 'ben' });
-    const leaf = await released['.'].createCluster({ transport });
+    const transport = own['./transport/websocket'].webSocketTransport({ gateways: [url], ticket: 'ben' });
+    const leaf = await own['.'].createCluster({ transport });
     onTestFinished(() => leaf.close());
     const senders = [
-      await startClient(released, [url], 'ada').subscribe('room', { presence: 'idle' }),
-      await released['./channels'].createChannels(leaf).subscribe('room', { presence: 'idle' }),
+      await startClient(own, [url], 'ada').subscribe('room', { presence: 'idle' }),
+      await own['./channels'].createChannels(leaf).subscribe('room', { presence: 'idle' }),
     ];
-    const watchers = [
-      await startClient(released, [old.url], 'cy').subscribe('room'),
-      await old.channels.subscribe('room'),
-    ];
+    const watchers = [await startClient(own, [old.url], 'cy').subscribe('room'), await old.channels.subscribe('room')];
     for (const state of ['idle', 'typing']) {
       for (const room of senders) room.setPresence(state);
       const expected = { ada: [`ada is ${state}`], ben: [`ben is ${state}`] };

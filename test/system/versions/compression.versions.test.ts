@@ -1,7 +1,6 @@
 /** Compression with a released browser or gateway. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { deflate } from '../../../src/compressor/deflate.js';
-import { admitLeaves } from '../../support/trusting.js';
 import { bothWays, describeReleases } from './versions.js';
 
 const TEXT = 'the quick brown fox '.repeat(6000);
@@ -18,7 +17,7 @@ await describeReleases('compression', (released) => {
     const { url } = await server['./gateway'].createGateway(cluster, {
       authorize: () => true,
       listen: server['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' }),
-      expose: [served, ...admitLeaves(server)],
+      expose: [served, { leaves: 'none' }],
     });
     const echo = browser['.'].defineRequest<string, string>(200);
     const gateways = [url];

@@ -7,7 +7,7 @@ import type { ClusterOptions } from '../../../src/index.js';
 import { freePort } from '../../support/io/free-port.js';
 import { change, contentOf } from '../../support/stored/content.js';
 import { CHANGED, fixture } from '../../support/stored/fixtures.js';
-import { bothWays, describeReleases, today, type Version } from './versions.js';
+import { bothWays, COMMIT, describeReleases, today, type Version } from './versions.js';
 
 const SOON = { timeout: 10_000 };
 
@@ -27,7 +27,7 @@ async function temporaryPath(): Promise<string> {
 await describeReleases('a store file', (released) => {
   test('keeps each kind of data through a rollback', async () => {
     const path = await temporaryPath();
-    await writeFile(path, fixture('361a4d9c', 'store.bin'));
+    await writeFile(path, fixture(COMMIT, 'store.bin'));
     const open = async (version: Version) =>
       version['./store'].createStore(await start(version), { storage: version['./store/file'].storeFile({ path }) });
     const store = await open(today);

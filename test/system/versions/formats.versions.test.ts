@@ -5,7 +5,7 @@ import { msgpack } from '../../../src/codec/msgpack.js';
 import { deflate } from '../../../src/compressor/deflate.js';
 import { snappy } from '../../../src/compressor/snappy.js';
 import { type Cluster, type ClusterOptions, defineMessage, defineRequest } from '../../../src/index.js';
-import { trusting } from '../../support/trusting.js';
+import { TRUSTING } from '../../support/trusting.js';
 import { describeReleases, today, type Version } from './versions.js';
 
 const note = defineMessage<string>(129);
@@ -39,7 +39,7 @@ await describeReleases('formats', (released) => {
   ])('a %s leaf attaches only to a gateway with its codec', async (_name, ofLeaf, ofGateway) => {
     const member = await start(ofGateway);
     const listen = ofGateway['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
-    const { url } = await ofGateway['./gateway'].createGateway(member, { ...trusting(ofGateway), listen });
+    const { url } = await ofGateway['./gateway'].createGateway(member, { ...TRUSTING, listen });
     const transport = () => ofLeaf['./transport/websocket'].webSocketTransport({ gateways: [url] });
     const same = await start(ofLeaf, { transport: transport() });
     await same.join();

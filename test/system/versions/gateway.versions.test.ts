@@ -4,8 +4,8 @@ import type { GatewayOptions } from '../../../src/gateway/gateway.js';
 import { type Cluster, defineMessage, defineRequest } from '../../../src/index.js';
 import type { StoredChange } from '../../../src/modules/store/store.js';
 import { code } from '../../support/cluster-harness.js';
-import { trusting } from '../../support/trusting.js';
-import { describeReleases, today, type Version } from './versions.js';
+import { TRUSTING } from '../../support/trusting.js';
+import { bothWays, describeReleases, today, type Version } from './versions.js';
 
 const open: Cluster[] = [];
 afterEach(async () => {
@@ -27,7 +27,7 @@ async function server(version: Version, seed?: Cluster): Promise<Cluster> {
 
 function gatewayAt(version: Version, member: Cluster, options: GatewayOptions = {}) {
   const listen = version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
-  return version['./gateway'].createGateway(member, { ...trusting(version), listen, ...options });
+  return version['./gateway'].createGateway(member, { ...TRUSTING, listen, ...options });
 }
 
 async function leafOf(version: Version, url: string): Promise<Cluster> {
@@ -67,42 +67,48 @@ await describeReleases('gateways', (released) => {
     };
     await visit(released, 'ada', 'a1');
     expect([await visit(today, 'ada', 'a2'), await visit(today, 'ben', 'b1')]).toEqual([['a1'], []]);
-    expect(await visit(released, 'ada', 'a3')).toEqual(['a1', 'a2']);
-    expect([await visit(today, 'ben', 'b2'), await visit(today, 'ada', 'a4')]).toEqual([['b1'], ['a1', 'a2', 'a3']]);
+    expect([await visit(released, 'ada', 'a3'), await visit(released, 'ben', 'b2')]).toEqual([['a1', 'a2'], ['b1']]);
+    expect([await visit(today, 'ben', 'b3'), await visit(today, 'ada', 'a4')]).toEqual([
+      ['b1', 'b2'],
+      ['a1', 'a2', 'a3'],
+    ]);
   });
 
-  test('expose holds for a released leaf and a released server', async () => {
-    const a = await server(today);
-    const old = await server(released, a);
-    const store = await released['./store'].createStore(old);
+  test.each(bothWays(released))('expose holds for a $name leaf and server', async (own, ofGateway) => {
+    const a = await server(ofGateway);
+    const peer = await server(own, a);
+    const store = await own['./store'].createStore(peer);
     store.set('key', 'server');
-    old.handle(work, () => 'done');
-    const { url } = await gatewayAt(today, a, { expose: [numbered, work, { store: 'default' }] });
-    const leaf = await leafOf(released, url);
+    peer.handle(work, () => 'done');
+    const { url } = await gatewayAt(ofGateway, a, { expose: [numbered, work, { store: 'default' }] });
+    const leaf = await leafOf(own, url);
     expect(leaf.self.tags).not.toContain('worker');
     expect(JSON.stringify(leaf.members())).not.toMatch(/127\.0\.0\.1|private/);
-    const copy = await released['./store'].createStore(leaf);
+    const copy = await own['./store'].createStore(leaf);
     await soon(() => expect(copy.get('key')).toBe('server'));
-    await expect(copy.set('key', 'leaf', { acks: 1, timeoutMs: 300 })).rejects.toEqual(code('ERR_TIMEOUT'));
-    await expect(leaf.request(old.id, defineRequest(132), null)).rejects.toEqual(code('ERR_REFUSED'));
-    expect(await leaf.request(old.id, work, null)).toBe('done');
+    await expect(async () => copy.set('key', 'leaf', { acks: 1 })).rejects.toEqual(code('ERR_REFUSED'));
+    await expect(leaf.request(peer.id, defineRequest(132), null)).rejects.toEqual(code('ERR_REFUSED'));
+    expect(await leaf.request(peer.id, work, null)).toBe('done');
     const heard = heardBy(leaf);
-    old.broadcast(hidden, 'hidden');
-    old.broadcast(numbered, 'listed');
+    peer.broadcast(hidden, 'hidden');
+    peer.broadcast(numbered, 'listed');
     await soon(() => expect(heard).toEqual(['listed']));
     expect(store.get('key')).toBe('server');
   });
 
-  test('a released leaf renews, and is disconnected beside a released gateway', async () => {
-    const a = await server(today);
-    const old = await server(released, a);
-    let admissions = 0;
-    const authorize = () => admissions < 2 && { user: 'ada', expiresAt: Date.now() + (admissions++ ? 60_000 : 1500) };
-    const gateway = await gatewayAt(today, a, { expose: [{ leaves: 'none' }], authorize });
-    const leaf = await leafOf(released, gateway.url);
-    const other = await leafOf(today, (await gatewayAt(released, old)).url);
-    await soon(() => expect([admissions, a.member(other.id)?.state]).toEqual([2, 'alive']));
-    await gateway.disconnect({ user: 'ada' });
-    await soon(() => expect(a.member(leaf.id)?.state).toBe('leaving'));
-  });
+  test.each(bothWays(released))(
+    'a $name leaf renews, and is disconnected beside another gateway',
+    async (own, ofGateway) => {
+      const a = await server(ofGateway);
+      const peer = await server(own, a);
+      let admissions = 0;
+      const authorize = () => admissions < 2 && { user: 'ada', expiresAt: Date.now() + (admissions++ ? 60_000 : 1500) };
+      const gateway = await gatewayAt(ofGateway, a, { expose: [{ leaves: 'none' }], authorize });
+      const leaf = await leafOf(own, gateway.url);
+      const other = await leafOf(ofGateway, (await gatewayAt(own, peer)).url);
+      await soon(() => expect([admissions, a.member(other.id)?.state]).toEqual([2, 'alive']));
+      await gateway.disconnect({ user: 'ada' });
+      await soon(() => expect(a.member(leaf.id)?.state).toBe('leaving'));
+    },
+  );
 });

@@ -1,6 +1,6 @@
 /** Browsers whose only URL leads back to a closing gateway of another version. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { trusting } from '../../support/trusting.js';
+import { TRUSTING } from '../../support/trusting.js';
 import { bothWays, describeReleases, type Version } from './versions.js';
 
 /** Below the 5 s for which a gateway waits for browsers that stay. */
@@ -11,7 +11,7 @@ async function startGateway(version: Version) {
   const cluster = await version['.'].createCluster({ transport, logger: {} });
   onTestFinished(() => cluster.close());
   const listen = version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
-  return { cluster, gateway: await version['./gateway'].createGateway(cluster, { ...trusting(version), listen }) };
+  return { cluster, gateway: await version['./gateway'].createGateway(cluster, { ...TRUSTING, listen }) };
 }
 
 await describeReleases('handovers', (released) => {

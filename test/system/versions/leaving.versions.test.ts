@@ -2,7 +2,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { type Cluster, type ClusterOptions, defineRequest } from '../../../src/index.js';
 import { untilEvent } from '../../support/contract/until.js';
-import { trusting } from '../../support/trusting.js';
+import { TRUSTING } from '../../support/trusting.js';
 import { describeReleases, today, type Version } from './versions.js';
 
 const open: Cluster[] = [];
@@ -54,7 +54,7 @@ await describeReleases('leaving', (released) => {
     const version = versionOf(asker);
     const api = await start(version);
     const listen = version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
-    const { url } = await version['./gateway'].createGateway(api, { ...trusting(version), listen });
+    const { url } = await version['./gateway'].createGateway(api, { ...TRUSTING, listen });
     const transport = version['./transport/websocket'].webSocketTransport({ gateways: [url] });
     const callers = [api, await start(version, { transport })];
     const runs: number[] = [];
@@ -82,7 +82,7 @@ await describeReleases('leaving', (released) => {
     const urls: string[] = [];
     for (const member of members) {
       const listen = version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
-      urls.push((await version['./gateway'].createGateway(member, { ...trusting(version), listen })).url);
+      urls.push((await version['./gateway'].createGateway(member, { ...TRUSTING, listen })).url);
     }
     const transport = versionOf(leaves)['./transport/websocket'].webSocketTransport({ gateways: urls });
     const leaf = await versionOf(leaves)['.'].createCluster({ transport, preset: 'local' });

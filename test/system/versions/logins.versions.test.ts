@@ -1,6 +1,5 @@
 /** Logins, logouts and reasons between browsers and gateways of different versions. */
 import { expect, onTestFinished, test } from 'vitest';
-import { connect } from '../../../src/client/index.js';
 import { recorder } from '../../support/cluster-harness.js';
 import { bothWays, describeReleases, today, type Version } from './versions.js';
 
@@ -35,33 +34,36 @@ async function startLeaf(version: Version, url: string) {
 }
 
 await describeReleases('logins of leaves with a released version', (released) => {
-  test("a released gateway never gets one user's calls as another's", async () => {
-    const { cluster, gateway } = await startGateway(released);
-    const { leaf, login } = await startLeaf(today, gateway.url);
-    const seen: string[] = [];
-    cluster.on(chat, ({ data, from }) => seen.push(`${data} ${from.tags}`));
-    const sendAs = (ticket: string) => {
-      login.ticket = ticket;
-      const calls = [leaf.reconnect(), leaf.send(cluster.id, chat, ticket)];
-      return Promise.all(
-        calls.map((call) =>
-          call.then(
-            () => 'ok',
-            (error) => error.code,
+  test.each(bothWays(released))(
+    "a $name gateway never gets one user's calls as another's",
+    async (ofGateway, ofLeaf) => {
+      const { cluster, gateway } = await startGateway(ofGateway);
+      const { leaf, login } = await startLeaf(ofLeaf, gateway.url);
+      const seen: string[] = [];
+      cluster.on(chat, ({ data, from }) => seen.push(`${data} ${from.tags}`));
+      const sendAs = (ticket: string) => {
+        login.ticket = ticket;
+        const calls = [leaf.reconnect(), leaf.send(cluster.id, chat, ticket)];
+        return Promise.all(
+          calls.map((call) =>
+            call.then(
+              () => 'ok',
+              (error) => error.code,
+            ),
           ),
-        ),
-      );
-    };
-    expect(await sendAs('no session')).toEqual(['ERR_REFUSED', 'ERR_REFUSED']);
-    expect(await sendAs('ben')).toEqual(['ERR_REFUSED', 'ERR_REFUSED']);
-    await expect.poll(() => cluster.member(leaf.id)?.state, SOON).toBe('leaving');
-    expect(await sendAs('ada')).toEqual(['ok', 'ok']);
-    await expect.poll(() => seen, SOON).toEqual(['ada user=ada']);
-  });
+        );
+      };
+      expect(await sendAs('no session')).toEqual(['ERR_REFUSED', 'ERR_REFUSED']);
+      expect(await sendAs('ben')).toEqual(['ERR_REFUSED', 'ERR_REFUSED']);
+      await expect.poll(() => cluster.member(leaf.id)?.state, SOON).toBe('dead');
+      expect(await sendAs('ada')).toEqual(['ok', 'ok']);
+      await expect.poll(() => seen, SOON).toEqual(['ada user=ada']);
+    },
+  );
 
-  test('a released leaf returns only as its first user', async () => {
-    const { cluster, gateway } = await startGateway(today);
-    const { leaf, login } = await startLeaf(released, gateway.url);
+  test.each(bothWays(released))('a $name leaf returns only as its first user', async (ofLeaf, ofGateway) => {
+    const { cluster, gateway } = await startGateway(ofGateway);
+    const { leaf, login } = await startLeaf(ofLeaf, gateway.url);
     const seen: unknown[] = [];
     leaf.on(chat, ({ data }) => seen.push(data));
     login.ticket = 'ben';
@@ -74,11 +76,11 @@ await describeReleases('logins of leaves with a released version', (released) =>
     await expect.poll(() => seen, SOON).toEqual(['for ada']);
   });
 
-  test('a leaf gets sendToUser from a released gateway', async () => {
-    const { gateway, channels } = await startGateway(released);
-    const { leaf } = await startLeaf(today, gateway.url);
+  test.each(bothWays(released))('a leaf gets sendToUser from a $name gateway', async (ofGateway, ofLeaf) => {
+    const { gateway, channels } = await startGateway(ofGateway);
+    const { leaf } = await startLeaf(ofLeaf, gateway.url);
     const seen: string[] = [];
-    const own = today['./channels'].createChannels(leaf);
+    const own = ofLeaf['./channels'].createChannels(leaf);
     own.on(chat, ({ data }) => seen.push(data));
     // The gateway opens the inbox before it confirms this.
     await own.subscribe('room');
@@ -91,36 +93,42 @@ await describeReleases('logins of leaves with a released version', (released) =>
 });
 
 await describeReleases('logins with a released version', (released) => {
-  test.each(['client', 'leaf'])('a %s resumes across logins at a released gateway', async (kind) => {
-    const { gateway, publish } = await startGateway(released);
-    let ticket = 'ada';
-    const options = { gateways: gateway.url, ticket: () => ticket };
-    const client =
-      kind === 'client'
-        ? connect({ ...options, logger: {}, random: () => 0.99 })
-        : await today['.'].createCluster({
-            transport: today['./transport/websocket'].webSocketTransport(options),
-            logger: {},
-          });
-    onTestFinished(() => client.close());
-    const room = await ('self' in client ? today['./channels'].createChannels(client) : client).subscribe('room');
-    const seen: string[] = [];
-    room.on(chat, ({ data }) => seen.push(data));
-    room.on('gap', () => seen.push('gap'));
-    await Promise.all([client.reconnect(), publish('reconnected')]);
-    await expect.poll(() => seen, SOON).toEqual(['reconnected']);
-    await gateway.disconnect({ user: 'ada' });
-    await publish('disconnected');
-    await expect.poll(() => seen, SOON).toEqual(['reconnected', 'disconnected']);
-    ticket = 'no session';
-    await expect(client.reconnect()).rejects.toMatchObject({ code: 'ERR_REFUSED', temporary: false });
-    ticket = 'ben';
-    if (kind === 'leaf') return expect(client.reconnect()).rejects.toThrow('belongs to another user');
-    await client.reconnect();
-    await expect
-      .poll(() => [('self' in client ? client.self : client).user, seen.at(-1), room.receiving], SOON)
-      .toEqual(['ben', 'gap', true]);
-  });
+  const cases = ['client', 'leaf'].flatMap((kind) =>
+    bothWays(released).map(([ofGateway, ofBrowser]) => ({ kind, ofGateway, ofBrowser })),
+  );
+  test.each(cases)(
+    'a $kind resumes across logins at a $ofGateway.name gateway',
+    async ({ kind, ofGateway, ofBrowser }) => {
+      const { gateway, publish } = await startGateway(ofGateway);
+      let ticket = 'ada';
+      const options = { gateways: gateway.url, ticket: () => ticket };
+      const client =
+        kind === 'client'
+          ? ofBrowser['./client'].connect({ ...options, logger: {}, random: () => 0.99 })
+          : await ofBrowser['.'].createCluster({
+              transport: ofBrowser['./transport/websocket'].webSocketTransport(options),
+              logger: {},
+            });
+      onTestFinished(() => client.close());
+      const room = await ('self' in client ? ofBrowser['./channels'].createChannels(client) : client).subscribe('room');
+      const seen: string[] = [];
+      room.on(chat, ({ data }) => seen.push(data));
+      room.on('gap', () => seen.push('gap'));
+      await Promise.all([client.reconnect(), publish('reconnected')]);
+      await expect.poll(() => seen, SOON).toEqual(['reconnected']);
+      await gateway.disconnect({ user: 'ada' });
+      await publish('disconnected');
+      await expect.poll(() => seen, SOON).toEqual(['reconnected', 'disconnected']);
+      ticket = 'no session';
+      await expect(client.reconnect()).rejects.toMatchObject({ code: 'ERR_REFUSED', temporary: false });
+      ticket = 'ben';
+      if (kind === 'leaf') return expect(client.reconnect()).rejects.toThrow('belongs to another user');
+      await client.reconnect();
+      await expect
+        .poll(() => [('self' in client ? client.self : client).user, seen.at(-1), room.receiving], SOON)
+        .toEqual(['ben', 'gap', true]);
+    },
+  );
 
   test.each(bothWays(released))('a $name browser takes no denial for temporary', async (ofBrowser, ofGateway) => {
     const { gateway } = await startGateway(ofGateway);

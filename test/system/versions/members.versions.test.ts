@@ -9,7 +9,7 @@ import type { Locks } from '../../../src/modules/lock/index.js';
 import type { Store } from '../../../src/modules/store/store.js';
 import { untilEvent } from '../../support/contract/until.js';
 import { freePort } from '../../support/io/free-port.js';
-import { trusting } from '../../support/trusting.js';
+import { TRUSTING } from '../../support/trusting.js';
 import { bothWays, describeReleases, today, type Version } from './versions.js';
 
 const closing: (() => unknown)[] = [];
@@ -54,7 +54,7 @@ async function startLeaf(version: Version, gateway: string): Promise<Talker> {
 
 async function openGateway({ version, cluster }: Talker): Promise<string> {
   const listen = version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
-  return (await version['./gateway'].createGateway(cluster, { ...trusting(version), listen })).url;
+  return (await version['./gateway'].createGateway(cluster, { ...TRUSTING, listen })).url;
 }
 
 const clustersOf = (all: readonly Talker[]) => all.map(({ cluster }) => cluster);
@@ -136,7 +136,26 @@ await describeReleases('a released member and one of today', (released) => {
       [now, old],
     ] as const) {
       to.handle(strict, () => 1);
+      await expect(from.request(to.id, defineRequest(131), 1)).rejects.toMatchObject({ code: 'ERR_INVALID_DATA' });
+    }
+  });
+
+  test('report an invalid response and a temporary failure in both directions', async () => {
+    const validate = () => ({ issues: [{ message: 'never valid' }] });
+    const strict = defineRequest(131, { response: { '~standard': { version: 1, vendor: 'test', validate } } });
+    const failing = defineRequest(132);
+    const all = [await start(released), await start(today)] as const;
+    const [old, now] = clustersOf(all) as [Cluster, Cluster];
+    await now.join(old.address);
+    await together(all);
+    for (const [from, to] of [
+      [old, now],
+      [now, old],
+    ] as const) {
+      to.handle(strict, () => 1);
+      to.handle(failing, () => Promise.reject(new today['.'].GossipError('ERR_TIMEOUT', 'late')));
       await expect(from.request(to.id, strict, 1)).rejects.toMatchObject({ code: 'ERR_INVALID_DATA' });
+      await expect(from.request(to.id, failing, 1)).rejects.toMatchObject({ code: 'ERR_HANDLER', temporary: false });
     }
   });
 
@@ -166,27 +185,27 @@ await describeReleases('a released member and one of today', (released) => {
       .toEqual(stores.map(() => [[0, 1, 2, 3], 10]));
   });
 
-  test('take over pages from each other’s gateways without a gap', async () => {
-    const old = await start(released);
-    const now = await start(today);
-    await now.cluster.join(old.cluster.address);
-    const listen = released['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
-    const first = await released['./gateway'].createGateway(old.cluster, { listen });
-    const gateways = [first.url, await openGateway(now)];
+  test.each(bothWays(released))('take over pages from a $name gateway without a gap', async (from, to) => {
+    const leaving = await start(from);
+    const staying = await start(to);
+    await staying.cluster.join(leaving.cluster.address);
+    const listen = from['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
+    const first = await from['./gateway'].createGateway(leaving.cluster, { ...TRUSTING, listen });
+    const gateways = [first.url, await openGateway(staying)];
     const leaves: Talker[] = [];
-    for (const version of [today, released]) {
+    for (const version of [to, from]) {
       const transport = version['./transport/websocket'].webSocketTransport({ gateways });
       const metadata = { version: version.name };
       leaves.push(talker(version, await version['.'].createCluster({ transport, preset: 'local', metadata })));
       await leaves.at(-1)?.cluster.join();
     }
-    const all = [old, now, ...leaves];
+    const all = [leaving, staying, ...leaves];
     await together(all);
     let hasGap = false;
     for (const { cluster } of leaves) cluster.on('resumed', ({ missedMs }) => (hasGap ||= missedMs > 0));
     await first.close();
     await untilEvent(clustersOf(all), 'both are at the other gateway', () =>
-      all.every(({ cluster }) => leaves.every((leaf) => cluster.member(leaf.cluster.id)?.via === now.cluster.id)),
+      all.every(({ cluster }) => leaves.every((leaf) => cluster.member(leaf.cluster.id)?.via === staying.cluster.id)),
     );
     await together(all);
     await everybodyTalks(all);

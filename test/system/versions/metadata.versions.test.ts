@@ -2,7 +2,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { type Cluster, defineRequest } from '../../../src/index.js';
 import { untilEvent } from '../../support/contract/until.js';
-import { trusting } from '../../support/trusting.js';
+import { TRUSTING } from '../../support/trusting.js';
 import { bothWays, describeReleases, today, type Version } from './versions.js';
 
 const open: Cluster[] = [];
@@ -14,7 +14,7 @@ const echo = defineRequest<number, number>(130);
 const metadata = { key: 'k'.repeat(20_000) };
 
 await describeReleases('large metadata', (released) => {
-  test.each(bothWays(released))("today's members see all whole through a $name seed", async (first, second) => {
+  test.each(bothWays(released))('all members see it whole through a $name seed', async (first, second) => {
     const bare: string[] = [];
     const start = async (version: Version, gateway?: string) => {
       const transport = gateway
@@ -25,7 +25,7 @@ await describeReleases('large metadata', (released) => {
       const cluster = await version['.'].createCluster({ transport, preset: 'local', metadata: own });
       open.push(cluster);
       cluster.handle(echo, ({ data }) => data);
-      cluster.on('joined', ({ member }) => version === today && !member.metadata.key && bare.push(member.address));
+      cluster.on('joined', ({ member }) => !member.metadata.key && bare.push(member.address));
       return cluster;
     };
     const seed = await start(first);
@@ -33,7 +33,7 @@ await describeReleases('large metadata', (released) => {
       const server = await start(version);
       await server.join(seed.address);
       const listen = version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
-      const { url } = await version['./gateway'].createGateway(server, { ...trusting(version), listen });
+      const { url } = await version['./gateway'].createGateway(server, { ...TRUSTING, listen });
       await (await start(version === today ? released : today, url)).join();
     }
     const last = await start(today);

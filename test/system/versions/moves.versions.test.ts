@@ -1,7 +1,7 @@
 /** Leaves that move between gateways of the release and of today get every broadcast, and no false gap. */
 import { expect, test, vi } from 'vitest';
 import { type Cluster, defineMessage } from '../../../src/index.js';
-import { trusting } from '../../support/trusting.js';
+import { TRUSTING } from '../../support/trusting.js';
 import { bothWays, describeReleases, today, type Version } from './versions.js';
 
 const note = defineMessage<string>(129);
@@ -20,7 +20,7 @@ await describeReleases('a moving leaf', (released) => {
         const listen = version['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' });
         return {
           cluster,
-          gateway: await version['./gateway'].createGateway(cluster, { ...trusting(version), listen }),
+          gateway: await version['./gateway'].createGateway(cluster, { ...TRUSTING, listen }),
         };
       };
       const [first, next] = [await serve(from), await serve(to)];

@@ -71,29 +71,34 @@ await describeReleases("a leaf's own server", (released) => {
       expect(next.signals).toEqual([]);
     });
 
-    test('an unnamed leaf is admitted only if both sides are new', async () => {
+    test('an unnamed leaf is admitted, but not a misnamed one', async () => {
       const { url } = await startServer(from, { clusterName: 'shop' });
-      await expect((await startLeaf(to, url)).join()).rejects.toThrow('without a clusterName');
-      await (await startLeaf(to, url, { clusterName: 'shop' })).join();
+      for (const options of [{}, { clusterName: 'shop' }])
+        expect(await (await startLeaf(to, url, options)).join()).toBe(1);
+      const misnamed = await startLeaf(to, url, { clusterName: 'blog' });
+      await expect(misnamed.join()).rejects.toMatchObject({ code: 'ERR_JOIN_REJECTED' });
+    });
+
+    test('a leaf keeps its adopted name at the next gateway', async () => {
+      const { first, next, leaf } = await startPair(from, to, { clusterName: 'shop' });
+      await first.cluster.leave();
+      await expect.poll(() => leaf.self.via, SOON).toBe(next.cluster.id);
     });
   });
 
-  test('a leaf keeps its adopted name through a rollback', async () => {
-    const { first, next, leaf } = await startPair(today, released, { clusterName: 'shop' });
-    await first.cluster.leave();
-    await expect.poll(() => leaf.self.via, SOON).toBe(next.cluster.id);
-  });
-
-  test("a released leaf's calls get their responses from a closing gateway", async () => {
-    const first = await startServer(today);
-    const next = await startServer(today);
-    await next.cluster.join(first.cluster.address);
-    const leaf = await startLeaf(released, first.url);
-    await leaf.join();
-    const left = first.cluster.leave();
-    expect(await leaf.request(first.cluster.id, where)).toBe(first.cluster.id);
-    await left;
-  });
+  test.each(bothWays(released))(
+    "a $name leaf's calls get their responses from a closing gateway",
+    async (ofLeaf, ofGateway) => {
+      const first = await startServer(ofGateway);
+      const next = await startServer(ofGateway);
+      await next.cluster.join(first.cluster.address);
+      const leaf = await startLeaf(ofLeaf, first.url);
+      await leaf.join();
+      const left = first.cluster.leave();
+      expect(await leaf.request(first.cluster.id, where)).toBe(first.cluster.id);
+      await left;
+    },
+  );
 
   test.for(['leaf', 'server'])('the signal of a %s aborts a released stream handler', async (kind) => {
     const { first, next, leaf } = await startPair(released, today);

@@ -1,6 +1,5 @@
 /** A temporary `RequestError` between today's version and the release. */
 import { expect, onTestFinished, test } from 'vitest';
-import { admitLeaves } from '../../support/trusting.js';
 import { bothWays, describeReleases, type Version } from './versions.js';
 
 const ERROR = { name: 'RequestError', code: 'busy', message: 'try later', temporary: true };
@@ -19,7 +18,7 @@ async function setUp(own: Version, other: Version, exposed: unknown) {
   const { url } = await own['./gateway'].createGateway(server, {
     authorize: () => true,
     listen: own['./transport/websocket-listener'].webSocketListener({ bind: '127.0.0.1:0' }),
-    expose: [exposed as never, ...admitLeaves(own)],
+    expose: [exposed as never, { leaves: 'none' }],
   });
   const client = other['./client'].connect({ gateways: [url] });
   const transport = other['./transport/websocket'].webSocketTransport({ gateways: [url] });

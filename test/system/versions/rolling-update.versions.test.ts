@@ -4,7 +4,6 @@ import type { Subscription } from '../../../src/client/index.js';
 import { defineMessage, defineRequest } from '../../../src/index.js';
 import { Harness, recorder } from '../../support/cluster-harness.js';
 import { Device } from '../../support/device.js';
-import { admitLeaves } from '../../support/trusting.js';
 import { bothWays, describeReleases, today, type Version } from './versions.js';
 
 const BALANCER = 'wss://balancer/';
@@ -51,7 +50,7 @@ class Deployment {
     const gateway = await version['./gateway'].createGateway(cluster, {
       url: BALANCER,
       channels,
-      expose: [note, order, ...admitLeaves(version)],
+      expose: [note, order, { leaves: 'none' }],
       authorize: ({ ticket }) => ({ user: ticket }),
       authorizeChannel: () => true,
     });

@@ -1,7 +1,7 @@
 /** A rolling update between the release and today's code keeps a store that is only in memory. */
 import { setTimeout } from 'node:timers/promises';
 import { expect, onTestFinished, test } from 'vitest';
-import { describeReleases, today, type Version } from './versions.js';
+import { bothWays, describeReleases, type Version } from './versions.js';
 
 const NOTES = 900;
 
@@ -20,16 +20,16 @@ async function start(version: Version, seed?: string) {
 }
 
 await describeReleases('a store in a rolling update', (released) => {
-  test('is downloaded from the release before today’s replica is ready', async () => {
-    const old = await start(released);
-    const fresh = await start(today, old.cluster.address);
+  test.each(bothWays(released))('is downloaded from a $name replica before the next is ready', async (from, to) => {
+    const old = await start(from);
+    const fresh = await start(to, old.cluster.address);
     await expect.poll(() => fresh.cluster.health().ready, { interval: 1, timeout: 20_000 }).toBe(true);
     expect(fresh.store.keys()).toHaveLength(NOTES);
   });
 
-  test('is handed over to the release in a rollback', async () => {
-    const old = await start(today);
-    const fresh = await start(released, old.cluster.address);
+  test.each(bothWays(released))('is handed over by a $name replica that leaves', async (from, to) => {
+    const old = await start(from);
+    const fresh = await start(to, old.cluster.address);
     await old.cluster.waitFor({ members: 2 });
     await old.cluster.leave();
     expect(fresh.store.keys()).toHaveLength(NOTES);

@@ -1,7 +1,7 @@
 /** Two versions of the package in one process: today's, and the previous release, built from git history. */
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { cp, mkdir, mkdtemp, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises';
+import { cp, mkdir, mkdtemp, readFile, rename, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import process from 'node:process';
@@ -27,8 +27,8 @@ import * as listener from '../../../src/transport/websocket/listener.node.js';
 import * as websocket from '../../../src/transport/websocket/websocket.js';
 import { exclusively } from '../../../tools/exclusively.mjs';
 
-/** The previous release, 0.9.0. Its programs, members and open tabs must keep working with today's. */
-export const COMMIT = '361a4d9c';
+/** The previous release, 0.10.0. Its programs, members and open tabs must keep working with today's. */
+export const COMMIT = 'adfc424c';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 /** Kept between runs, where `npm ci` removes it: a build takes seconds. */
@@ -72,10 +72,7 @@ async function build(): Promise<void> {
     // A relative path, because GNU tar takes a Windows drive letter for a host name.
     await run('tar', ['-xf', 'released.tar'], { cwd: scratch });
     await symlink(join(ROOT, 'node_modules'), join(scratch, 'node_modules'), 'junction');
-    // The script looks for the compiler where that release had it.
-    const script = join(scratch, 'build.mjs');
-    await writeFile(script, (await readFile(script, 'utf8')).replace('typescript/bin/tsc', 'typescript/bin/tsc6'));
-    await run(process.execPath, [script], { cwd: scratch });
+    await run(process.execPath, ['build.mjs'], { cwd: scratch });
     const copy = `${BUILT}.${process.pid}`;
     await mkdir(copy, { recursive: true });
     await cp(join(scratch, 'dist'), join(copy, 'dist'), { recursive: true });

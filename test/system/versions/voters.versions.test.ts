@@ -164,7 +164,7 @@ await describeReleases('a dual-stack name beside a release', (released) => {
     await expect.poll(() => all.filter(({ election }) => election.isLeader()).length, SOON).toBe(1);
   });
 
-  test('its response vouches for no address', { timeout: 30_000 }, async () => {
+  test("no replica vouches for another host's address", { timeout: 30_000 }, async () => {
     const all = await fleet('2001:db8::1');
     await expect.poll(() => all[0]?.cluster.health().reasons.join(), SOON).toMatch(/db8::1\]:\d+, to which join/);
     expect(all.map(({ election }) => election.leader)).toEqual([undefined, undefined, undefined]);

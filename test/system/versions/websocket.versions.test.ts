@@ -23,9 +23,9 @@ async function start(version: Version): Promise<Cluster> {
   return cluster;
 }
 
-/** Each member of `asking` calls all others. */
-async function allAnswer(asking: readonly Cluster[], all: readonly Cluster[]): Promise<void> {
-  const pairs = asking.flatMap((from) => all.filter((to) => to !== from).map((to) => [from, to] as const));
+/** Each member calls all others. */
+async function allAnswer(all: readonly Cluster[]): Promise<void> {
+  const pairs = all.flatMap((from) => all.filter((to) => to !== from).map((to) => [from, to] as const));
   const answers = await Promise.all(pairs.map(([from, to]) => from.request(to.id, double, 21, { timeoutMs: 3000 })));
   expect(answers).toEqual(pairs.map(() => 42));
 }
@@ -41,13 +41,12 @@ await describeReleases('by WebSocket', (released) => {
     for (const member of others) await member.join(first.address);
     const isWhole = () => all.every((one) => all.every(({ id }) => one.member(id)?.state === 'alive'));
     await untilEvent(all, 'all see all', isWhole);
-    await allAnswer(all, all);
+    await allAnswer(all);
     // Unauthenticated peers claim the others' addresses.
-    const ofToday = all.filter((_, at) => names[at] === 'today');
-    for (const at of ofToday) {
+    for (const at of all) {
       for (const { address } of all) if (address !== at.address) await rawClient(at.address, `isogossip 1 ${address}`);
     }
-    await allAnswer(ofToday, all);
+    await allAnswer(all);
     expect(isWhole()).toBe(true);
   });
 });

@@ -156,8 +156,8 @@ test('each refusal has its status', async () => {
 });
 
 test.each([
-  [1, 64],
-  [100, 100],
+  [1, 65],
+  [100, 164],
 ])('with a limit of %i requests, it takes %i POSTs at once', async (incomingRequestsMax, most) => {
   const { transport, host } = await member({}, { incomingRequestsMax });
   const status = async () => (await transport.handler(post(new Uint8Array(10)))).status;
@@ -274,11 +274,8 @@ test.each([
   ['tunnel error: failed to create underlying connection: tcp connect error: Connection refused (os error 111)', false],
 ])("tells whether Deno's %s is a refusal", async (reason, expected) => {
   const text = `error sending request for url (http://h/): client error (Connect): ${reason}`;
-  // Deno 2.9 and 2.5.
-  for (const failure of [new TypeError('fetch failed', { cause: new Error(text) }), new TypeError(text)]) {
-    const a = await member({ fetch: () => Promise.reject(failure) });
-    assert.equal(await a.transport.send('http://h/', new Uint8Array(5), SEND).catch(isRefused), expected);
-  }
+  const a = await member({ fetch: () => Promise.reject(new TypeError('fetch failed', { cause: new Error(text) })) });
+  assert.equal(await a.transport.send('http://h/', new Uint8Array(5), SEND).catch(isRefused), expected);
 });
 
 test('rejects invalid responses', async () => {

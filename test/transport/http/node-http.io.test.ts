@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, connect } from 'node:net';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { isCut } from '../../../src/base/cut.js';
 import type { HttpListenFunction } from '../../../src/transport/http/http.js';
@@ -137,6 +137,17 @@ test('an aborted request ends its silent connection', async () => {
   caller.abort();
   await expect(sent).rejects.toMatchObject({ code: 'ERR_ABORTED' });
   await closed;
+});
+
+test('a silent connection does not delay closing with TLS', async () => {
+  const fixture = (name: string) => readFileSync(new URL(`../../support/fixtures/${name}`, import.meta.url), 'utf8');
+  const b = await member(httpListener({ bind, tls: { key: fixture('test-key.pem'), cert: fixture('test-cert.pem') } }));
+  const silent = connect(Number(new URL(b.address).port), '127.0.0.1').on('error', () => {});
+  const closed = new Promise((resolve) => silent.once('close', resolve));
+  // The server accepts connections in order.
+  await expect((await member()).transport.send(b.address, FRAME, SEND)).rejects.toThrow(/self.signed/);
+  await Promise.all([b.transport.close(), closed]);
+  expect(silent.destroyed).toBe(true);
 });
 
 test('a certificate that nobody has signed is refused', async () => {

@@ -73,7 +73,7 @@ test('dials WebSocket URLs, in the native format only', async () => {
 test.each([
   ['Bun/1', true],
   ['Cloudflare-Workers', true],
-  ['Node.js/22', false],
+  ['Node.js/26', false],
 ])('under %s, the global client is used: %s', async (userAgent, isUsed) => {
   vi.stubGlobal('navigator', { userAgent });
   const urls: string[] = [];

@@ -6,7 +6,7 @@ import type { MemberRecord } from '../../../src/wire/packet.js';
 
 const cluster = { name: 'shop', acceptUnnamed: true };
 const FIELDS = { revision: 3, storeless: true, tcpOnly: true, compressor: 'snappy', cluster };
-const TAGS = ['revision=3', 'storeless', 'tcp-only', 'r2', 'compressor=snappy', 'cluster~shop'].map(
+const TAGS = ['revision=3', 'storeless', 'tcp-only', 'compressor=snappy', 'cluster~shop'].map(
   (tag) => `isogossip:${tag}`,
 );
 
@@ -18,7 +18,7 @@ function read(tags: string[]): unknown {
 
 test('writes hidden tags after the visible ones', () => {
   const record = { ...FIELDS, tags: ['api'] } as unknown as MemberRecord;
-  expect(withHiddenTags(record, DEFAULT_LIMITS)).toEqual(['api', ...[1, 2, 4, 0, 5].map((i) => TAGS[i])]);
+  expect(withHiddenTags(record, DEFAULT_LIMITS)).toEqual(['api', ...[1, 2, 3, 0, 4].map((i) => TAGS[i])]);
 });
 
 test('reads hidden tags at any position', () => {
@@ -27,6 +27,6 @@ test('reads hidden tags at any position', () => {
 });
 
 test('keeps unknown and malformed tags for other members', () => {
-  const tags = ['isogossip:later', 'isogossip:revision=x', 'isogossip:cluster=', 'isogossip:r2d2'];
-  expect(read(['isogossip:r2', ...tags])).toEqual({ revision: 2, tags });
+  const tags = ['isogossip:later', 'isogossip:revision=x', 'isogossip:cluster=', 'isogossip:storeless2'];
+  expect(read([...tags])).toEqual({ tags });
 });

@@ -532,7 +532,7 @@ describe('frames', () => {
     expect(await decode(crafted({ ...goodHeader, mt: 1 }, wide))).toMatchObject({ type: 1 });
 
     const entry = { id: bytesOf(ID), addr: 'a:1', s: 1, sct: 1 };
-    const two = limit({ membersMax: 2 });
+    const two = limit({ membersMax: 1 });
     expect(await decode(crafted({ ...goodHeader, mt: 3 }, [entry, entry]), two)).toMatchObject({ type: 3 });
     expect(await decode(crafted({ ...goodHeader, mt: 3 }, [entry, entry, entry]), two)).toBe('ERR_TOO_LARGE');
     for (const payload of [{}, 'x', [1], [null], [{ ...entry, s: 5 }]]) {

@@ -8,7 +8,11 @@ import { msgpackRaw, timeOfRaw } from '../../../src/codec/msgpack-raw.js';
 import { snappy } from '../../../src/compressor/snappy.js';
 import { decodeV1Frame, encodeV1Frame } from '../../../src/wire/v1/frame.js';
 import type { V1Packet } from '../../../src/wire/v1/packet.js';
+import { encodeFrame } from '../../../tools/go-like/frame.js';
+import { pushPull, TYPE } from '../../../tools/go-like/messages.js';
+import { shamaton } from '../../../tools/go-like/msgpack.js';
 import { messageOf, type Vector } from '../../support/go-vectors.js';
+import { idOf } from '../../support/one-core.js';
 
 /** `since`: the version that first sends it. */
 type NewerVector = Vector & { since: string };
@@ -68,4 +72,25 @@ test.each(vectors.map((vector) => [vector.since, vector.codec, vector.name, vect
 test('raw bytes outside the Date range are not a time', () => {
   expect(timeOfRaw(new Uint8Array([0, 0, 0, 1, 0x7f, 255, 255, 255, 255, 255, 255, 255]))).toBeUndefined();
   expect(timeOfRaw(new Uint8Array([0, 0, 0, 1, 0, 0, 0, 0, 0, 0, 0, 1]))).toMatchObject({ nanoseconds: 1 });
+});
+
+test("a push/pull may carry 16 members' largest metadata", () => {
+  const env = { codec: msgpack(), compressBytesMin: 256, limits: DEFAULT_LIMITS };
+  const decode = (count: number) => {
+    const metadata = { about: 'x'.repeat(DEFAULT_LIMITS.metadataBytesMax - 10) };
+    const entry = { address: 'go', state: 'alive', stateTime: 1n, metadata, metadataTime: 1n } as const;
+    const entries = Array.from({ length: count }, (_, index) => ({ ...entry, id: idOf(index + 1) }));
+    const header = {
+      type: TYPE.pushPull,
+      senderId: idOf(1),
+      targetId: undefined,
+      tag: undefined,
+      messageId: 1n,
+      ttl: 1,
+    };
+    const packet = { ...header, replyExpected: true, payload: pushPull.encode(entries, shamaton()) };
+    return decodeV1Frame(encodeFrame(packet, { codec: shamaton() }), env, { plain: true }) as V1Packet;
+  };
+  expect(decode(16).message).toHaveProperty('entries.length', 16);
+  expect(() => decode(21)).toThrow('exceeds the limit');
 });

@@ -36,6 +36,10 @@ export class PresenceList {
     return this.#claims.has(key);
   }
 
+  shows(claim: Claim): boolean {
+    return this.#claims.get(claim.key) === claim;
+  }
+
   countOf(user: string): number {
     let count = 0;
     for (const claim of this.#claims.values()) if (claim.user === user) count++;

@@ -1,4 +1,4 @@
-/** Stores converge, keep majority writes, and count each increment once. */
+/** Stores converge, keep acknowledged writes, and count each increment once. */
 import { isDeepStrictEqual } from 'node:util';
 import { createStore, type Store } from '../../../../src/modules/store/store.js';
 import type { Application, Member, Workload } from '../application.js';
@@ -30,10 +30,12 @@ export class Stores implements Workload {
       increments: 0,
     };
     this.#replicas.set(member, replica);
+    // Two servers have each confirmed write, so it survives one crash.
+    const acks = Math.min(2, this.app.options.servers ?? 3) - Number(this.app.servers.some((one) => one === member));
     member.repeat('store', 2000, async () => {
       await this.increment(member);
       await replica.store.set('shared', member.name);
-      await replica.store.set(member.name, ++replica.written, { acks: 'majority' });
+      await replica.store.set(member.name, ++replica.written, { acks });
       replica.confirmed = replica.written;
     });
   }
@@ -62,7 +64,7 @@ export class Stores implements Workload {
     for (const [{ name, isRunning, joinedMs }, { written, confirmed }] of replicas) {
       const value = first.values[name] ?? 0;
       if (Number.isFinite(joinedMs) && value < (isRunning ? written : confirmed))
-        app.fail(`the store has ${value} for ${name}, which wrote ${written}, ${confirmed} with a majority`);
+        app.fail(`the store has ${value} for ${name}, which wrote ${written}, ${confirmed} with acks`);
     }
     const increments = (list: typeof replicas) => list.reduce((sum, [, one]) => sum + one.increments, 0);
     const [min, max] = [increments(replicas.filter(([{ hasCrashed }]) => !hasCrashed)), increments(replicas)];

@@ -1,22 +1,23 @@
-//go:build !gossip020
-
 package main
 
-// Codecs, cipher and compressor where the library has them up to v0.12.
+// The codecs and compressors of the library.
 
 import (
 	"github.com/paularlott/gossip/codec"
+	"github.com/paularlott/gossip/codec/hashicorp"
+	"github.com/paularlott/gossip/codec/shamaton"
+	"github.com/paularlott/gossip/codec/vmihailenco"
 	"github.com/paularlott/gossip/compression"
-	"github.com/paularlott/gossip/encryption"
+	"github.com/paularlott/gossip/compression/snappy"
 )
 
 var codecs = map[string]func() codec.Serializer{
-	"msgpack":     func() codec.Serializer { return codec.NewShamatonMsgpackCodec() },
-	"vmihailenco": func() codec.Serializer { return codec.NewVmihailencoMsgpackCodec() },
-	"msgpack-raw": func() codec.Serializer { return codec.NewHashicorpMsgpackCodec() },
-	"json":        func() codec.Serializer { return codec.NewJsonCodec() },
+	"msgpack":     func() codec.Serializer { return shamaton.New() },
+	"vmihailenco": func() codec.Serializer { return vmihailenco.New() },
+	"msgpack-raw": func() codec.Serializer { return hashicorp.New() },
+	"json":        func() codec.Serializer { return codec.NewJSONCodec() },
 }
 
-func newAES() encryption.Cipher { return encryption.NewAESEncryptor() }
-
-func newSnappy() compression.Compressor { return compression.NewSnappyCompressor() }
+var compressors = map[string]func() compression.Compressor{
+	"snappy": func() compression.Compressor { return snappy.New() },
+}

@@ -18,6 +18,7 @@ import (
 	"syscall"
 
 	"github.com/paularlott/gossip"
+	"github.com/paularlott/gossip/encryption/aes"
 )
 
 type options struct {
@@ -25,7 +26,7 @@ type options struct {
 	join, tags, keys, meta                                                                                []string
 	echo                                                                                                  map[int]bool
 	compressMin                                                                                           int
-	tcpOnly                                                                                               bool
+	tcpOnly, cuttable                                                                                     bool
 }
 
 // usage exits with code 2, as our CLI does for a bad option or an address in use.
@@ -60,6 +61,7 @@ func parseOptions(args []string) options {
 	flags.StringVar(&o.appVersion, "app-version", "", "")
 	flags.StringVar(&o.acceptAppVersion, "accept-app-version", "", "")
 	flags.BoolVar(&o.tcpOnly, "tcp-only", false, "")
+	flags.BoolVar(&o.cuttable, "cuttable", false, "")
 	flags.Bool("json", true, "")
 	list("join", &o.join)
 	list("tag", &o.tags)
@@ -89,7 +91,10 @@ func newConfig(o options) *gossip.Config {
 	config.ApplicationVersion = o.appVersion
 	config.BearerToken = o.bearer
 	config.CompressMinSize = o.compressMin
-	config.ForceReliableTransport = o.tcpOnly
+	config.ForceReliableTransport = o.tcpOnly || o.cuttable
+	if o.cuttable {
+		config.DialFunc = dialUnlessCut
+	}
 
 	newCodec, known := codecs[o.codec]
 	if !known {
@@ -110,18 +115,18 @@ func newConfig(o options) *gossip.Config {
 		if err != nil {
 			usage("--key is not hexadecimal")
 		}
-		config.Cipher = newAES()
+		config.Cipher = aes.New()
 		config.EncryptionKey = key
 	default:
 		usage("--cipher %s is not available here", o.cipher)
 	}
 
-	switch o.compressor {
-	case "":
-	case "snappy":
-		config.Compressor = newSnappy()
-	default:
-		usage("--compressor %s is not available here", o.compressor)
+	if o.compressor != "" {
+		newCompressor, known := compressors[o.compressor]
+		if !known {
+			usage("--compressor %s is not available here", o.compressor)
+		}
+		config.Compressor = newCompressor()
 	}
 
 	if o.acceptAppVersion != "" {

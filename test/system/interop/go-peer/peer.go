@@ -15,6 +15,7 @@ import (
 
 	"github.com/paularlott/gossip"
 	"github.com/paularlott/gossip/leader"
+	"github.com/paularlott/gossip/lock"
 )
 
 type peer struct {
@@ -23,6 +24,9 @@ type peer struct {
 	echo    map[int]bool
 	stdout  sync.Mutex
 	news    sync.Mutex
+
+	election *leader.LeaderElection
+	locks    *lock.Pool
 }
 
 type command struct {
@@ -37,22 +41,11 @@ type command struct {
 	Set       map[string]json.RawMessage `json:"set"`
 	Delete    []string                   `json:"delete"`
 	Addresses []string                   `json:"addresses"`
-}
 
-// elect joins the library's leader election and prints its events.
-func (p *peer) elect() {
-	election := leader.NewLeaderElection(p.cluster, leader.DefaultConfig())
-	for event, name := range map[leader.EventType]string{
-		leader.LeaderElectedEvent: "elected",
-		leader.LeaderLostEvent:    "lost",
-		leader.BecameLeaderEvent:  "became",
-		leader.SteppedDownEvent:   "stepped-down",
-	} {
-		election.HandleEventFunc(event, func(_ leader.EventType, id gossip.NodeID) {
-			p.emit(map[string]any{"event": "leader", "state": name, "id": id.String()})
-		})
-	}
-	election.Start()
+	MinClusterSize int               `json:"minClusterSize"`
+	Criteria       map[string]string `json:"criteria"`
+	Locks          bool              `json:"locks"`
+	Key            string            `json:"key"`
 }
 
 func (p *peer) emit(event map[string]any) {
@@ -187,10 +180,10 @@ func (p *peer) readCommands(input io.Reader) {
 }
 
 func (p *peer) run(c command) {
+	if p.runElection(c) {
+		return
+	}
 	switch c.Cmd {
-	case "elect":
-		p.elect()
-		p.answer(c.Ref, map[string]any{"event": "ok"})
 	case "members":
 		members := []any{}
 		for _, node := range p.cluster.Nodes() {

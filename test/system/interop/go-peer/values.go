@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // maxSafeInteger is the largest integer every JSON reader keeps exactly (2^53 - 1).
@@ -87,7 +88,13 @@ func fromNumber(number json.Number) (any, error) {
 // toJSON converts a decoded value to its printed form.
 func toJSON(value any) any {
 	switch v := value.(type) {
-	case nil, bool, string:
+	case nil, bool:
+		return v
+	case string:
+		// The hashicorp codec decodes bytes as a string, and JSON would replace those that are not UTF-8.
+		if !utf8.ValidString(v) {
+			return toJSON([]byte(v))
+		}
 		return v
 	case []byte:
 		return map[string]string{"$bytes": base64.StdEncoding.EncodeToString(v)}

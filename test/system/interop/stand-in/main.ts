@@ -31,6 +31,7 @@ interface Command {
   set?: Record<string, unknown>;
   delete?: string[];
   addresses?: string[];
+  minClusterSize?: number;
 }
 
 /** How long the leave message gets to be sent. Source: Leave of the Go library. */
@@ -129,6 +130,11 @@ class StandIn extends GoPeer {
       case 'join':
         await new Promise<void>((resolve) => this.join(command.addresses ?? [], resolve));
         return OK;
+      case 'elect':
+        this.elect(command.minClusterSize);
+        return OK;
+      case 'leader':
+        return { ...OK, id: this.election?.leader };
       case 'meta':
         return this.#change(command);
       case 'broadcast':
@@ -189,7 +195,7 @@ function readOptions(args: string[]) {
     ...{ bind: text('127.0.0.1:0'), advertise: text(), id: text(), transport: text('socket'), path: text('/gossip') },
     ...{ codec: text('msgpack'), cipher: text(), compressor: text(), 'compress-min': text('256'), bearer: text() },
     ...{ 'app-version': text(), 'accept-app-version': text(), json: { type: 'boolean' } as const },
-    ...{ 'tcp-only': { type: 'boolean', default: false } as const, 'go-version': text(VERSIONS[0]) },
+    ...{ 'tcp-only': { type: 'boolean', default: false } as const, 'go-version': text('0.34') },
     ...{ join: list, tag: list, key: list, meta: list, echo: list },
   };
   try {
@@ -204,7 +210,7 @@ function readFormat(options: ReturnType<typeof readOptions>): Format {
   if (!VERSIONS.includes(version as GoVersion)) usage(`--go-version ${version} is not modelled`);
   if (!(codec in CODECS)) usage(`--codec ${codec} is not available here`);
   if (cipher !== '' && cipher !== 'aes-gcm') usage(`--cipher ${cipher} is not available here`);
-  if (compressor !== '' && compressor !== 'snappy') usage(`--compressor ${compressor} is not available here`);
+  if (!['', 'snappy', 's2'].includes(compressor)) usage(`--compressor ${compressor} is not available here`);
   if (key.length !== (cipher === '' ? 0 : 1)) usage('--cipher aes-gcm and exactly one --key go together');
   const bytes = Buffer.from(key[0] ?? '', 'hex');
   if (cipher !== '' && ![16, 24, 32].includes(bytes.length)) usage('--key is no AES key in hexadecimal');
@@ -212,8 +218,8 @@ function readFormat(options: ReturnType<typeof readOptions>): Format {
   return {
     codec: CODECS[codec as keyof typeof CODECS](),
     version: version as GoVersion,
-    // Over HTTP the library does not encrypt, and compresses only since v0.20.
-    ...(compressor !== '' && (!isHttp || version !== '0.12') && { compressFrom: Number(options['compress-min']) }),
+    ...(compressor !== '' && { compressFrom: Number(options['compress-min']), s2: compressor === 's2' }),
+    // Over HTTP the library does not encrypt.
     ...(cipher !== '' && !isHttp && { key: bytes }),
   };
 }

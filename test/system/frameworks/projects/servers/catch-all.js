@@ -13,12 +13,10 @@ async function listen(app) {
 const HOSTS = {
   async Hono() {
     const app = new (await import('hono')).Hono();
-    const { injectWebSocket } = (await import('@hono/node-ws')).createNodeWebSocket({ app });
     // Hono
     app.get('*', (context) => context.html('page'));
-    const server = (await import('@hono/node-server')).createAdaptorServer({ fetch: app.fetch });
-    injectWebSocket(server);
-    return listen(server);
+    const websocket = { server: new (await import('ws')).WebSocketServer({ noServer: true }) };
+    return listen((await import('@hono/node-server')).createAdaptorServer({ fetch: app.fetch, websocket }));
   },
   async Fastify() {
     const app = (await import('fastify')).default();

@@ -57,7 +57,7 @@ const HOSTS = {
   },
   async hono() {
     const app = new (await import('hono')).Hono();
-    const { injectWebSocket, upgradeWebSocket } = (await import('@hono/node-ws')).createNodeWebSocket({ app });
+    const { createAdaptorServer, upgradeWebSocket } = await import('@hono/node-server');
     app.use(async (context, next) =>
       (await isRefused(context.req.header('cookie'))) ? context.body(null, 401) : next(),
     );
@@ -66,9 +66,8 @@ const HOSTS = {
       upgradeWebSocket(() => ({ onOpen: (_event, socket) => socket.send('own') })),
     );
     app.all('/api', async (context) => context.text(`app:${await context.req.text()}`));
-    const server = (await import('@hono/node-server')).createAdaptorServer({ fetch: app.fetch });
-    injectWebSocket(server);
-    return listen(server);
+    const websocket = { server: new (await import('ws')).WebSocketServer({ noServer: true }) };
+    return listen(createAdaptorServer({ fetch: app.fetch, websocket }));
   },
 };
 

@@ -10,7 +10,6 @@ import (
 	"strconv"
 
 	"github.com/paularlott/gossip"
-	"github.com/paularlott/gossip/codec"
 )
 
 type question struct {
@@ -30,7 +29,6 @@ func main() {
 	config := gossip.DefaultConfig()
 	config.BindAddr = "127.0.0.1:0"
 	config.AdvertiseAddr = "127.0.0.1:1"
-	config.MsgCodec = codec.NewShamatonMsgpackCodec()
 	config.Transport = gossip.NewSocketTransport(config)
 	cluster := must(gossip.NewCluster(config))
 
