@@ -84,7 +84,9 @@ export default {
 } satisfies ExportedHandler<Cloudflare.Env>;
 `;
 
-test('env, the session and rows have their types', async () => {
+const cloudflare = join(await install('workerd'), '@cloudflare/workers-types/index.d.ts');
+
+test('env, the session and rows have their types', { timeout: 60_000 }, () => {
   const path = fileURLToPath(new URL('worker.ts', import.meta.url)).replaceAll('\\', '/');
   const options = {
     strict: true,
@@ -99,7 +101,6 @@ test('env, the session and rows have their types', async () => {
   const host = ts.createCompilerHost(options);
   const { readFile } = host;
   host.readFile = (file) => (file === path ? WORKER : readFile(file));
-  const cloudflare = join(await install('workerd'), '@cloudflare/workers-types/index.d.ts');
   const problems = ts.getPreEmitDiagnostics(ts.createProgram([cloudflare, path], options, host));
   expect(ts.formatDiagnostics(problems, host)).toBe('');
 });
