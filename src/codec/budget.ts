@@ -3,7 +3,7 @@
  * 56 bytes, so a limit on input size alone does not bound memory. Decoders estimate each part before
  * they allocate it.
  */
-import { GossipError } from '../base/errors.js';
+import { OverBudget } from '../base/errors.js';
 
 /** Estimated heap bytes of each kind of value. Source: measured in 64-bit V8. */
 export const COST = { slot: 8, number: 16, string: 24, array: 48, map: 56, date: 96, bytes: 192 } as const;
@@ -39,7 +39,7 @@ export class Budget {
   spend(bytes: number): void {
     this.#bytes += bytes;
     if (this.#bytes <= this.#bytesMax) return;
-    throw new GossipError(
+    throw new OverBudget(
       'ERR_CODEC',
       `the value has too many small objects: decoding it would take more than ${this.#bytesMax} bytes of memory; ` +
         "split it, or raise the codec's expansionBytesMax on all members",

@@ -1,5 +1,5 @@
 /** The reasons for a failed request that its caller may know. All other exceptions stay private. */
-import { BRAND, GossipError, shorten } from '../base/errors.js';
+import { BRAND, GossipError, OverBudget, shorten } from '../base/errors.js';
 import { decodeValue, encodeValue, type WireEnv } from '../wire/env.js';
 
 const CODE_LENGTH_MAX = 64;
@@ -86,6 +86,7 @@ export function isTemporaryFailure(error: unknown): boolean {
  */
 const REASONS = {
   codec: { code: 'ERR_CODEC' },
+  memory: { code: 'ERR_CODEC', memory: true },
   temporary: { code: 'ERR_HANDLER', temporary: true },
   response: {
     code: 'ERR_INVALID_DATA',
@@ -105,6 +106,7 @@ export function encodeReason(reason: keyof typeof REASONS, env: WireEnv): Uint8A
 
 /** Tells the caller that the codec has refused a value. @returns `undefined` for any other error. */
 export function encodeCodecFailure(error: unknown, env: WireEnv): Uint8Array | undefined {
+  if (error instanceof OverBudget) return encodeReason('memory', env);
   return error instanceof GossipError && error.code === 'ERR_CODEC' ? encodeReason('codec', env) : undefined;
 }
 
@@ -112,9 +114,11 @@ export function encodeCodecFailure(error: unknown, env: WireEnv): Uint8Array | u
 export function readFailure(payload: Uint8Array | undefined, env: WireEnv): GossipError | undefined {
   if (!payload?.length || payload.length > REASON_BYTES_MAX) return undefined;
   try {
-    const { code, error, message, temporary, response } = decodeValue(payload, env) as Record<string, unknown>;
+    const { code, error, message, temporary, response, memory } = decodeValue(payload, env) as Record<string, unknown>;
     if (code === 'ERR_CODEC') {
-      const fix = 'use plain data without cycles, nested no deeper than its limits.depthMax';
+      const fix = memory
+        ? "it has too many small objects, so split it, or raise the codec's expansionBytesMax"
+        : 'use plain data without cycles, nested no deeper than its limits.depthMax';
       return new GossipError('ERR_HANDLER', `the receiver cannot decode the request or encode a result; ${fix}`);
     }
     if (code === 'ERR_HANDLER')

@@ -69,3 +69,10 @@ test.each(KINDS)('a %s learns which limit deep nesting exceeds', async (kind) =>
     expect(await w.wait(failure(client.request(ask, data)))).toMatchObject(error('ERR_HANDLER', /limits\.depthMax$/));
   expect(await w.wait(failure(client.request(ask, null)))).toMatchObject(error('ERR_HANDLER', /see its log$/));
 });
+
+test('a request of too many objects names that limit', async () => {
+  const { w, client } = await startBrowser('client', 'ada');
+  w.servers[0].cluster.handle(ask, () => 0);
+  const call = client.request(ask, new Array(120_000).fill(new Uint8Array()));
+  expect(await w.wait(failure(call))).toMatchObject(error('ERR_HANDLER', /too many small objects.*expansionBytesMax$/));
+});
