@@ -32,5 +32,14 @@ export interface Codec {
   decode(bytes: Uint8Array): unknown;
 }
 
+/** Gets the least size of a result before the encoder's buffer grows, and throws to end the work. */
+export type SizeCheck = (bytesMin: number) => void;
+
+/** An `encode` that calls a {@link SizeCheck}. */
+export type CheckedEncode = (value: unknown, checkSize?: SizeCheck) => Uint8Array;
+
+/** The `encode` of a built-in codec. `checked` is on the function, so that only our own encoders get a second argument. */
+export type BuiltInEncode = Codec['encode'] & { readonly checked?: CheckedEncode };
+
 /** The default limit on nested arrays and objects, equal to the default of `limits.depthMax`. */
 export const DEPTH_MAX = 64;

@@ -4,7 +4,7 @@
  */
 import { attempt } from '../base/errors.js';
 import { budgetFor } from './budget.js';
-import type { Codec } from './codec.js';
+import type { Codec, SizeCheck } from './codec.js';
 import { scan } from './msgpack-scan.js';
 import { decodeSmall, encodeSmall } from './msgpack-small.js';
 import { type CodecOptions, readLimits, withSenderCheck } from './value.js';
@@ -13,10 +13,11 @@ import { type CodecOptions, readLimits, withSenderCheck } from './value.js';
 export function leafMsgpack(options: CodecOptions = {}): Codec {
   const name = 'msgpack';
   const limits = readLimits(options);
-  const codec: Codec = {
+  const codec = {
     name,
-    encode: (value) => attempt(name, 'ERR_CODEC', () => encodeSmall(value, limits.depthMax)),
-    decode: (bytes) =>
+    encode: (value: unknown, checkSize?: SizeCheck) =>
+      attempt(name, 'ERR_CODEC', () => encodeSmall(value, limits.depthMax, checkSize)),
+    decode: (bytes: Uint8Array) =>
       attempt(name, 'ERR_CODEC', () => {
         scan(bytes, limits.depthMax, budgetFor(bytes.length, limits.expansionBytesMax));
         return decodeSmall(bytes);

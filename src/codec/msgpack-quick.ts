@@ -7,6 +7,7 @@ import { Encoder, ExtData } from '@msgpack/msgpack';
 import { isWellFormed } from '../base/normalize.js';
 import { applyToJson } from '../base/values.js';
 import { budgetFor } from './budget.js';
+import type { SizeCheck } from './codec.js';
 import { decodeSmall } from './msgpack-small.js';
 import { encodeTime, type FineDate, TIME } from './time.js';
 import { decodeText, restoreSurrogates, TextCache } from './utf8.js';
@@ -24,16 +25,22 @@ const BYTES = 0xc4;
  * It is fast because values are validated while they are written, so nothing is copied first or scanned afterwards.
  * The library runs without bigint support here, so a value with a bigint goes to `encodeSmall`.
  */
-export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Array | undefined {
+export function createQuickEncode(depthMax: number): (value: unknown, checkSize?: SizeCheck) => Uint8Array | undefined {
   /**
    * Small results share a buffer of this size, because allocating one for each takes ten times as long as encoding.
    * Source: guess; a small result that is kept retains the whole buffer.
    */
   const POOL_BYTES = 8192;
+  let checkCurrent: SizeCheck | undefined;
+  /** The library asks for twice the bytes that it needs. After a throw, `encodeSmall` repeats the check with exact sizes. */
+  function resizeBuffer(this: EncoderParts, size: number): void {
+    checkCurrent?.(size / 2);
+    (Encoder.prototype as unknown as EncoderParts).resizeBuffer.call(this, size);
+  }
   // One level below the limit, because the library would not count an empty array at the last level.
   const createEncoder = () => {
     const encoder = new Encoder({ maxDepth: depthMax });
-    Object.assign(encoder, { encodeObject, encodeString });
+    Object.assign(encoder, { encodeObject, encodeString, resizeBuffer });
     return encoder;
   };
   let encoder = createEncoder();
@@ -56,9 +63,10 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
     taken += length;
     return pool.subarray(taken - length, taken);
   };
-  return (value) => {
+  return (value, checkSize) => {
     if (value instanceof Uint8Array) {
       const { length } = value;
+      checkSize?.(length);
       const form = length < 256 ? 0 : length < 65_536 ? 1 : 2;
       const headBytes = 1 + (1 << form);
       const alone = reserve(headBytes + length);
@@ -74,6 +82,7 @@ export function createQuickEncode(depthMax: number): (value: unknown) => Uint8Ar
     }
     let bytes: Uint8Array;
     isEncoding = true;
+    checkCurrent = checkSize;
     try {
       bytes = encoder.encodeSharedRef(applyToJson(value));
     } catch {
@@ -97,6 +106,7 @@ interface EncoderParts {
   bytes: Uint8Array;
   pos: number;
   ensureBufferSizeToWrite(bytes: number): void;
+  resizeBuffer(bytes: number): void;
   writeU8(value: number): void;
   writeU16(value: number): void;
   writeU32(value: number): void;
@@ -164,7 +174,7 @@ function encodeString(this: EncoderParts, text: string): void {
   // As a key it would be lost at the receiver.
   if (text === '__proto__') throw UNUSUAL;
   const { length } = text;
-  this.ensureBufferSizeToWrite(2 + 255);
+  this.ensureBufferSizeToWrite(2 + Math.max(255, length));
   const { bytes, pos } = this;
   if (length < 32) {
     let i = 0;

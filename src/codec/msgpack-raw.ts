@@ -37,7 +37,7 @@ export function msgpackRaw(options: CodecOptions = {}): Codec {
   const codec: Codec = {
     name,
     encode: (value) =>
-      attempt(name, 'ERR_CODEC', () => encodeSmall(value, limits.depthMax, [sortedEntries, refuseText])),
+      attempt(name, 'ERR_CODEC', () => encodeSmall(value, limits.depthMax, undefined, [sortedEntries, refuseText])),
     decode: createMsgpackDecode(name, limits, textOf),
   };
   return withSenderCheck(withFormat(codec, 'msgpack'), limits);

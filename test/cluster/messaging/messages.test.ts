@@ -544,3 +544,13 @@ test('an invalid definition cannot be sent or handled', async () => {
   for (const nobody of [undefined, null, {}] as never[])
     await expect(a.send(nobody, chat, { text: 'hello' })).rejects.toEqual(code('ERR_UNKNOWN_MEMBER'));
 });
+
+test.each([1, 1n])('an oversized value with %o is not read to its end', async (first) => {
+  const [, a, b] = await pair({ limits: { frameBytesMax: 100_000 } });
+  let reads = 0;
+  const row = { toJSON: () => (++reads === 1 ? first : 'x'.repeat(100)) };
+  await expect(a.send(b.id, defineMessage(200), new Array(100_000).fill(row))).rejects.toEqual(
+    code('ERR_TOO_LARGE', /^data of at least \d+ bytes exceeds limits.frameBytesMax/),
+  );
+  expect(reads).toBeLessThan(10_000);
+});
