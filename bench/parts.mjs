@@ -21,6 +21,7 @@ import { measureLarge } from './large.mjs';
 import { measureLeaves } from './leaves.mjs';
 import { measureLongLink } from './long-link.mjs';
 import { measureOneUser } from './one-user.mjs';
+import { measureOwnTables } from './own-tables.mjs';
 import { RUNS } from './ratios.mjs';
 import { measureRequests } from './requests.mjs';
 import { measureScale } from './scale.mjs';
@@ -199,6 +200,14 @@ export const PARTS = {
     needs: ['namespace'],
     full: { runs: RUNS, sizes: [10_000, 100_000], writes: 2000 },
     quick: { sizes: [1000], writes: 100 },
+  },
+  ownTables: {
+    isOptional: true,
+    measure: measureOwnTables,
+    table: tables.comparisonTable,
+    needs: ['namespace', 'npm'],
+    full: { runs: RUNS, sizes: [100, 5000], tabs: 20, turns: 5 },
+    quick: { sizes: [100], tabs: 3, turns: 1 },
   },
   leaves: {
     isOptional: true,
