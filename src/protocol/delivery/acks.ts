@@ -28,7 +28,7 @@ export interface Acknowledged {
   readonly last: Transmission;
 }
 
-export class Acks {
+export class AckBursts {
   /** The batches that the latest burst has acknowledged. */
   batches = 0;
   /** Whether the latest ack was the first of its burst. */

@@ -10,7 +10,7 @@
  * @source BBR (Cardwell et al., 2016): a window of rate × minimum round-trip time, plus headroom.
  *   CoDel (RFC 8289): only a delay that persists is a queue.
  */
-import { type Acknowledged, Acks } from './acks.js';
+import { AckBursts, type Acknowledged } from './acks.js';
 
 /** The first and smallest window. It takes an eighth of a second at 128 kbit/s. */
 const WINDOW_BYTES_MIN = 2048;
@@ -66,7 +66,7 @@ const STEP_MEMORY_MS = 3000;
 
 export class SendWindow {
   bytes = WINDOW_BYTES_MIN;
-  readonly acks = new Acks();
+  readonly acks = new AckBursts();
   #roundTripMsMin = Number.POSITIVE_INFINITY;
   #slowMs: number[] = [];
   /** Slow round trips since the minimum was last measured without a queue of our own. */

@@ -12,7 +12,7 @@ interface SentPing {
 }
 
 /** The pings of one connection. */
-export class Acks {
+export class PingAcks {
   readonly #open: SentPing[] = [];
 
   /** @param ackedMs - the leaf has, or has been told that it lacks, all that reached this gateway before this time. */

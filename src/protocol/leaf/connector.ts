@@ -20,7 +20,7 @@ import type { ByeWhy } from '../../wire/packet.js';
 import type { LeafConfig } from '../config.js';
 import type { Machine } from '../machine.js';
 import type { Timer } from '../timers.js';
-import type { Outbox } from './outbox.js';
+import type { LeafOutbox } from './leaf-outbox.js';
 import type { Pings } from './pings.js';
 
 /** The longest backoff while another leaf has the id, which is free within about 9 s if that leaf has crashed. */
@@ -40,7 +40,7 @@ interface ConnectorContext extends Pick<Machine, 'nowMs' | 'random' | 'timers' |
 /** The other parts of the leaf. */
 interface Leaf {
   readonly pings: Pick<Pings, 'isAlive' | 'attaching' | 'disconnected' | 'ping'>;
-  readonly outbox: Pick<Outbox, 'isLoggingIn' | 'refuse'>;
+  readonly outbox: Pick<LeafOutbox, 'isLoggingIn' | 'refuse'>;
   sendAttach(url: string, ticket: string): void;
   /** The connection over which the leaf got its member list has ended, or has become the former one. */
   currentEnded(): void;

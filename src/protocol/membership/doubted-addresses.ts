@@ -21,7 +21,7 @@
 import { isRefused } from '../../base/errors.js';
 import { sharesPart } from '../addresses.js';
 import type { Contacts } from './contacts.js';
-import { checkDropped, DIAL_MS, type Doubt, type DoubtContext, incarnationMs, SKEW_MS } from './doubt.js';
+import { checkDropped, DIAL_MS, type Doubt, type DoubtContext, incarnationMs, START_SKEW_MS } from './doubt.js';
 import { isActive, type MemberRow } from './row.js';
 
 /** A booting host is silent, then refuses, and then has a member. For this long that is no end. Source: guess. */
@@ -108,7 +108,8 @@ export class DoubtedAddresses {
   #cachedUntilMs(address: string): number {
     const { context } = this;
     const { members, self } = context;
-    const isElder = (row: MemberRow) => row.state === 'alive' && incarnationMs(context, row) <= self.sinceMs - SKEW_MS;
+    const isElder = (row: MemberRow) =>
+      row.state === 'alive' && incarnationMs(context, row) <= self.sinceMs - START_SKEW_MS;
     return Math.max(
       (this.#droppedMs.get(address) ?? NEVER) + CACHED_MS,
       members.natives().some(isElder) ? self.sinceMs + CACHED_MS : NEVER,

@@ -1,9 +1,9 @@
 /** Which of a gateway's pings an ack proves. */
 import { expect, test } from 'vitest';
-import { Acks } from '../../../src/protocol/leaf-host/acks.js';
+import { PingAcks } from '../../../src/protocol/leaf-host/acks.js';
 
-function pinged(count: number): Acks {
-  const acks = new Acks(0);
+function pinged(count: number): PingAcks {
+  const acks = new PingAcks(0);
   for (let seq = 1; seq <= count; seq++) acks.sent({ seq, atMs: seq * 1000 });
   return acks;
 }

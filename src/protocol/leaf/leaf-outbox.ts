@@ -62,7 +62,7 @@ const CONFIRMED_MS = 90_000;
 const MISDATED_TEXT =
   "the gateway refused the message for its time: this leaf's clock stopped in a sleep, or was wrong";
 
-export class Outbox {
+export class LeafOutbox {
   readonly #window = new CallWindow<Item>(({ call }) => call.payload.length);
   /** The latest gateway's limits. */
   terms: LeafTerms | undefined;
