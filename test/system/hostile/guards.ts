@@ -34,8 +34,8 @@ export const GUARDS: readonly Watched[] = [
     role: 'a page',
     topic: /./,
     file: 'protocol/leaf-host/gateway-rules.ts',
-    text: "event.kind === 'packet' && event.packet.from === leaf.id",
-    without: "event.kind === 'packet'",
+    text: 'event.packet.from === leaf.id',
+    without: 'true',
   },
   {
     role: 'a page',
