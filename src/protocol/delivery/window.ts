@@ -8,13 +8,14 @@
  * stalls, and only a long queue that persists shrinks it.
  *
  * Each ack is a sample, to which these rules apply in turn. A *flight* is the data that is sent and not yet acked.
+ * `acks.ts` groups the acks into bursts. A burst is *drained* if it acknowledges the whole flight.
  *
  * | the sample shows | the window |
  * |---|---|
  * | a round trip within the allowed time | grows to what its rate delivers in that time |
  * | a slow link | is fitted to the link's rate and a short stall |
  * | otherwise, a stall | grows to cover a long stall |
- * | a long queue, for the third time | shrinks to what its rate delivers in the allowed time |
+ * | a long queue, in three bursts in a row | shrinks to what its rate delivers in the allowed time |
  * | slow round trips that nothing explains | restarts, and measures the path again |
  *
  * @source BBR (Cardwell et al., 2016): a window of rate × minimum round-trip time, plus headroom.
