@@ -29,6 +29,7 @@ interface StandIn extends Subscriber {
 }
 
 interface Returner {
+  readonly socket: object;
   readonly client: ParkedClient;
   /**
    * - `moving`: it was asked to connect again.
@@ -51,6 +52,12 @@ const isAwaited = ({ state, standIns }: Returner) =>
 export class Returning {
   /** By parked socket. */
   readonly #all = new Map<object, Returner>();
+  /** By the client's id. Its sockets of several sleeps may be parked. */
+  readonly #byId = new Map<string, Returner[]>();
+  /** Those that {@link returned} waits for. */
+  readonly #awaited = new Set<Returner>();
+  /** Those that have changed during that wait. */
+  readonly #changed = new Set<Returner>();
   readonly #known = new WeakSet<object>();
   readonly #waiters = new Set<() => void>();
   /** Present from the first client on, until all are back or have had their time. */
@@ -84,7 +91,10 @@ export class Returning {
       }
       return standIn;
     });
-    this.#all.set(socket, { client, state: isSilent ? 'silent' : 'moving', standIns, hasCalled: false });
+    const one: Returner = { socket, client, state: isSilent ? 'silent' : 'moving', standIns, hasCalled: false };
+    this.#all.set(socket, one);
+    this.#byId.set(client.id, [...(this.#byId.get(client.id) ?? []), one]);
+    if (isAwaited(one)) this.#awaited.add(one);
     this.#wait ??= {
       isLate: false,
       cancel: [
@@ -112,14 +122,15 @@ export class Returning {
     if (packet?.kind === 'leave' && isAway(one)) this.#disconnect(one, 'ended');
     const standIn = packet?.kind === 'unsubscribe' && one.standIns.find(({ number }) => number === packet.subscription);
     if (standIn) this.#unsubscribe(one, standIn, 'ended');
-    this.#settle();
+    this.#settle([one]);
   }
 
   /** An old socket has closed. */
   closed(socket: object): void {
     const one = this.#all.get(socket);
-    if (one && isAway(one)) this.#disconnect(one, 'lingering');
-    this.#settle();
+    if (!one) return;
+    if (isAway(one)) this.#disconnect(one, 'lingering');
+    this.#settle([one]);
   }
 
   /** The application has called `gateway.disconnect`. */
@@ -129,9 +140,9 @@ export class Returning {
 
   connected(from: ChannelUser): void {
     const one = this.#find(from, isAway);
-    if (one) one.state = 'connected';
-    else this.events.emit('connected', from);
-    this.#settle();
+    if (!one) return void this.events.emit('connected', from);
+    one.state = 'connected';
+    this.#settle([one]);
   }
 
   subscribed(event: SubscriptionEvent): void {
@@ -147,31 +158,30 @@ export class Returning {
     standIn.watches = false;
     // The event does not say which of the client's subscriptions to the channel has resumed.
     if (!one.standIns.some(isOpen)) this.#detach(one, (other) => other.channel === channel && other.state !== 'ended');
-    this.#settle();
+    this.#settle([one]);
   }
 
   disconnected(from: ChannelUser): void {
     const one = this.#find(from, ({ state }) => state === 'connected');
-    if (one) this.#disconnect(one, 'lingering', from);
-    else this.events.emit('disconnected', from);
-    this.#settle();
+    if (!one) return void this.events.emit('disconnected', from);
+    this.#disconnect(one, 'lingering', from);
+    this.#settle([one]);
   }
 
   get #isWaiting(): boolean {
-    return this.#wait?.isLate === false && this.#all.values().some(isAwaited);
+    return this.#wait?.isLate === false && this.#awaited.size > 0;
   }
 
   /** A client that returns with another login is a new one. */
   #find({ id, user, scope }: ChannelUser, fits: (one: Returner) => boolean): Returner | undefined {
-    const isSame = (client: ParkedClient) =>
-      client.id === id && client.user === user && (scopeOf(client.tags) || undefined) === scope;
-    return this.#all.values().find((one) => isSame(one.client) && fits(one));
+    const isSame = (client: ParkedClient) => client.user === user && (scopeOf(client.tags) || undefined) === scope;
+    return this.#byId.get(id)?.find((one) => this.#all.has(one.socket) && isSame(one.client) && fits(one));
   }
 
   #late(): void {
     if (this.#wait) this.#wait.isLate = true;
     for (const one of this.#all.values()) if (one.state === 'silent') this.#disconnect(one, 'ended');
-    this.#settle();
+    this.#settle(this.#all.values());
   }
 
   #giveUp(fits: (client: ParkedClient) => boolean): void {
@@ -179,7 +189,7 @@ export class Returning {
       if (isAway(one)) this.#disconnect(one, 'ended');
       else for (const standIn of one.standIns) this.#unsubscribe(one, standIn, 'ended');
     }
-    this.#settle();
+    this.#settle(this.#all.values());
   }
 
   #disconnect(one: Returner, state: 'lingering' | 'ended', from: ChannelUser = one.client): void {
@@ -204,14 +214,21 @@ export class Returning {
     one.standIns = one.standIns.filter((standIn) => !goes(standIn));
   }
 
-  #settle(): void {
-    const isWaiting = this.#isWaiting;
-    for (const [socket, one] of this.#all) {
-      if (!isWaiting) this.#detach(one, ({ state }) => state === 'ended');
-      if (!isAway(one) && one.standIns.length === 0) this.#all.delete(socket);
+  #settle(changed: Iterable<Returner>): void {
+    for (const one of changed) {
+      this.#changed.add(one);
+      if (isAwaited(one)) this.#awaited.add(one);
+      else this.#awaited.delete(one);
     }
-    if (!isWaiting) for (const wake of this.#waiters) wake();
+    if (this.#isWaiting) return;
+    for (const one of this.#changed) {
+      this.#changed.delete(one);
+      this.#detach(one, ({ state }) => state === 'ended');
+      if (!isAway(one) && one.standIns.length === 0) this.#all.delete(one.socket);
+    }
+    for (const wake of this.#waiters) wake();
     if (!this.isDone) return;
+    this.#byId.clear();
     for (const cancel of this.#wait?.cancel ?? []) cancel();
     this.#wait = undefined;
   }

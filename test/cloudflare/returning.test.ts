@@ -1,5 +1,7 @@
 /** Presence, counts and gateway events across the sleep of a room. */
 import { expect, test } from 'vitest';
+import { Returning } from '../../src/cloudflare/returning.js';
+import { VirtualClock } from '../support/virtual-clock.js';
 import { ask, chat, roomWorld } from './world.js';
 
 test('a new visitor sees the sleeping users at once', async () => {
@@ -159,4 +161,25 @@ test('a tab whose presence exceeds an attachment still sleeps', async () => {
   await w.sleep();
   expect([ada.events, ben.lists, rooms.map((room) => room.users().size)]).toEqual([[], [], [1, 1, 1, 1, 1]]);
   expect(w.seen.events).toEqual([]);
+});
+
+test("a client's return does no work for the others", () => {
+  const port = { attach() {}, detach() {} };
+  const returning = new Returning({ clock: new VirtualClock(), logger: {} } as never, port as never, {} as never);
+  const ids = Array.from({ length: 500 }, (_, at) => `tab ${at}`);
+  let reads = 0;
+  const counted = <T extends object>(value: T) =>
+    new Proxy(value, { get: (...call) => ++reads && Reflect.get(...call) });
+  for (const id of ids)
+    returning.add(
+      {},
+      counted({ id, user: id, tags: [], subscriptions: [{ channel: 'room', number: 1 }] }) as never,
+      false,
+    );
+  for (const id of ids.toReversed()) {
+    returning.connected({ id, user: id } as never);
+    returning.subscribed({ id, user: id, channel: 'room' } as never);
+  }
+  expect(returning.isDone).toBe(true);
+  expect(reads).toBeLessThan(30 * ids.length);
 });
