@@ -36,6 +36,8 @@ const REPEATED = {
   createLocks: { createQuorum: ['clock', 'random'] },
   'Channels.subscribe': { 'Client.subscribe': ['presence', 'signal'] },
   webSocketTransport: { connect: ['ticket', 'protocols', 'random'] },
+  defineRoom: { startServer: ['expose', 'onPublish'] },
+  startCluster: { createCluster: ['allowUnencrypted'] },
   createSimulation: { createCluster: ['preset', 'timing', 'limits'] },
   'Simulation.gateway': { createGateway: ['pingIntervalMs', 'batchMs', 'resumeMs'] },
   'TestCluster.addGateway': {
@@ -102,8 +104,9 @@ function* callsOf({ checker, entries }) {
       const tag = options && ts.getJSDocParameterTags(options.valueDeclaration)[0];
       const summary = ts.getTextOfJSDocComment(tag?.comment)?.replace(/^- /, '').replace(/^ +/gm, '');
       if (fields.some(({ node }) => docOf(node))) yield { path, name, fields };
-      // The page of methods shows that tag for those of a cluster.
-      else if (fields.length > 0 && summary && !name.startsWith('Cluster.')) yield { path, name, fields: [], summary };
+      // The page of methods shows that tag for those of a cluster or a client.
+      else if (fields.length > 0 && summary && !/^(Cluster|Client)\./.test(name))
+        yield { path, name, fields: [], summary };
     }
   }
 }
