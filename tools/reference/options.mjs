@@ -37,7 +37,6 @@ const REPEATED = {
   'Channels.subscribe': { 'Client.subscribe': ['presence', 'signal'] },
   webSocketTransport: { connect: ['ticket', 'protocols', 'random'] },
   defineRoom: { startServer: ['expose', 'onPublish'] },
-  startCluster: { createCluster: ['allowUnencrypted'] },
   createSimulation: { createCluster: ['preset', 'timing', 'limits'] },
   'Simulation.gateway': { createGateway: ['pingIntervalMs', 'batchMs', 'resumeMs'] },
   'TestCluster.addGateway': {
