@@ -1,8 +1,8 @@
-/** The route of the channels guide through which a webhook or a serverless function publishes. */
-import { writeFileSync } from 'node:fs';
+/** The route of the server guide through which a webhook or a serverless function publishes. */
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
+import { blocksOf, ROOT } from '../../support/io/docs.js';
 import { endAll, Program } from '../../support/io/program.js';
-import { tutorial } from '../../support/io/tutorial.js';
 
 afterEach(endAll);
 
@@ -20,7 +20,11 @@ const APPLICATION = `
   http.listen(0, '127.0.0.1', () => console.log('port', http.address().port));`;
 
 test('the route publishes only valid posts with the secret', { timeout: 60_000 }, async () => {
-  const { folder } = await tutorial('docs/guide/channels.md');
+  // Inside the repository, where `isogossip` is this package.
+  const folder = `${ROOT}dist.guide/publish-route/`;
+  const route = blocksOf('docs/guide/server.md').find(({ file }) => file === 'publish-route.mjs');
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(`${folder}publish-route.mjs`, route?.code ?? '');
   writeFileSync(`${folder}application.mjs`, APPLICATION);
   const program = new Program(process.execPath, ['application.mjs'], { PUBLISH_SECRET: SECRET }, folder);
   const url = `http://127.0.0.1:${await program.prints(/^port (\d+)/m)}/publish`;
