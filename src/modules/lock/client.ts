@@ -85,6 +85,8 @@ export interface ClientOptions {
   readonly ttlMs: number;
   /** Makes a unique name for a session. */
   readonly newKey: () => string;
+  /** The operations of one turn. Default: as many as voters accept. */
+  readonly operationsMax?: number | undefined;
 }
 
 export class LockClient {
@@ -428,7 +430,7 @@ export class LockClient {
     }
     const isBeatDue = this.#claims.size > 0 && (this.#mustAsk || nowMs >= this.#beatAtMs);
     if (this.#todo.length === 0 && this.#extending.length === 0 && !isBeatDue) return;
-    const operations = this.#todo.splice(0, LOCK_LIMITS.operationsMax);
+    const operations = this.#todo.splice(0, this.#options.operationsMax ?? LOCK_LIMITS.operationsMax);
     const extending = this.#extending;
     this.#extending = [];
     this.#mustAsk = false;

@@ -20,7 +20,7 @@ import { isGone, runQuery } from './voter.js';
 
 /** Polls in each session TTL. With the default TTL, that is one a second. */
 const POLLS = 15;
-/** Commands and queries that may wait. Source: guess, far above what locks and schedules have in flight. */
+/** Commands and queries that may wait. Source: guess, above what locks and schedules have in flight. */
 const CALLS_MAX = 4096;
 /** The schedules that are remembered, twice a member's limit. Removed ones stay, and slow down every write. */
 const ROWS_MAX = 4000;
@@ -55,7 +55,9 @@ interface KeeperOptions {
 
 export class RecordKeeper implements LockKeeper {
   readonly voters = [];
-  readonly #table = new LockTable(new Firings(ROWS_MAX));
+  /** Each turn rewrites the whole record, and is never sent or stored. So one may take or release all of a session. */
+  readonly operationsMax = LOCK_LIMITS.claimsPerSessionMax;
+  readonly #table = new LockTable(new Firings(ROWS_MAX), this.operationsMax);
   readonly #expiry = new SessionExpiry(this.#table);
   readonly #calls = new Set<Call>();
   /** By session. A verdict has no effect once the session has made another call, so it can wait for a write. */
