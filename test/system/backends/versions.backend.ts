@@ -1,6 +1,7 @@
 /** An upgrade from the previous release and its rollback, on each real backend. */
 import { test, vi } from 'vitest';
 import { startPostgres, startRedis } from '../../support/io/databases.js';
+import { contendForJobs, contendForLocks } from '../versions/contend.js';
 import { describeReleases, today, type Version } from '../versions/versions.js';
 import { KINDS, newName } from './kinds.js';
 import { alive, echo, optionsFor, SHORT, SOON } from './members.js';
@@ -119,6 +120,26 @@ function declare(released: Version): void {
         runs.map(({ atMs }) => atMs),
       ])
         expect(series).toEqual([...new Set(series)].sort((a, b) => a - b));
+    },
+  );
+
+  test.concurrent.for(KINDS)(
+    'replicas contend for large batches on $name',
+    async (kind, { expect, onTestFinished }) => {
+      const database = await kind.start();
+      onTestFinished(() => database.close());
+      const clusterName = newName();
+      async function open(version: Version, options = {}) {
+        const cluster = await version['./server'].startCluster(optionsFor(database.url, clusterName));
+        onTestFinished(() => cluster.close());
+        return { version, locks: await version['./lock'].createLocks(cluster, options) };
+      }
+      const opener = (await open(today, SHORT)).locks;
+      await vi.waitFor(() => opener.withLock('opened', () => {}), SOON);
+      await opener.cluster.leave();
+      const both = [await open(released), await open(today)];
+      await contendForLocks(expect, both, 500);
+      await contendForJobs(expect, both, 150);
     },
   );
 

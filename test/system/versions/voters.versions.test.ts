@@ -4,6 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import type { ClusterOptions } from '../../../src/index.js';
 import { type DialFunction, dialTcp } from '../../../src/transport/socket/dial.node.js';
 import { freePort } from '../../support/io/free-port.js';
+import { contendForLocks } from './contend.js';
 import { bothWays, describeReleases, today, type Version } from './versions.js';
 
 const leaseMs = 300;
@@ -20,6 +21,22 @@ async function start(version: Version, options: Partial<ClusterOptions> = {}) {
 }
 
 await describeReleases('voters beside a release', (released) => {
+  test.each(bothWays(released))(
+    'a $name voter accepts the batches of both',
+    { timeout: 30_000 },
+    async (own, other) => {
+      const voter = await start(own);
+      const client = await start(other);
+      await client.join(voter.address);
+      const options = { voters: [voter.address] };
+      const both = [
+        { version: own, locks: await own['./lock'].createLocks(voter, options) },
+        { version: other, locks: await other['./lock'].createLocks(client, options) },
+      ];
+      await contendForLocks(expect, both, 200);
+    },
+  );
+
   test('its other voters under the same name are reported', { timeout: 30_000 }, async () => {
     const old = await start(released);
     const cluster = await start(today, { tags: ['api'] });

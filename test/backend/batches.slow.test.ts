@@ -1,0 +1,116 @@
+/** Calls that wait together share their reads and writes of the lock record, and jobs stay spread over the replicas. */
+import { expect, test, vi } from 'vitest';
+import { createLocks, LOCK_LIMITS, type Locks } from '../../src/modules/lock/index.js';
+import { type Records, recordsOf } from '../../src/modules/lock/record.js';
+import { once } from '../../src/modules/schedule/index.js';
+import { pass, withBackend } from './world.js';
+
+const world = withBackend();
+const START_MS = Date.UTC(2030, 0, 1);
+const DUE_MS = START_MS + 25_000;
+const range = (length: number) => Array.from({ length }, (_, n) => n);
+
+/** Starts a replica for each latency. `work` counts their calls, also the writes that conflict. */
+async function replicas(latenciesMs: number[]) {
+  vi.setSystemTime(START_MS);
+  const work = { reads: 0, writes: 0, bytes: 0 };
+  const all: Locks[] = [];
+  for (const latencyMs of latenciesMs) {
+    const cluster = await world.start({ latencyMs });
+    const records = recordsOf(cluster) as Records;
+    const [read, write] = [records.read.bind(records), records.write.bind(records)];
+    records.read = (...args) => {
+      work.reads++;
+      return read(...args);
+    };
+    records.write = (name, expected, value) => {
+      work.writes++;
+      work.bytes += value.length;
+      return write(name, expected, value);
+    };
+    all.push(await createLocks(cluster, { random: seeded(all.length) }));
+  }
+  const during = async (ms: number) => {
+    Object.assign(work, { reads: 0, writes: 0, bytes: 0 });
+    await pass(ms);
+    return { ...work };
+  };
+  await pass(20_000);
+  return { all, during };
+}
+
+/** Makes the delays after conflicts repeat. */
+function seeded(seed: number): () => number {
+  let state = seed / 7;
+  return () => (state = (state + 0.618) % 1);
+}
+
+/** Runs one firing of `count` jobs on each replica. */
+async function fire(count: number, latenciesMs: number[], retry = false) {
+  const { all, during } = await replicas(latenciesMs);
+  const runs: { job: number; by: Locks; delayMs: number }[] = [];
+  for (const by of all)
+    for (const job of range(count))
+      once(by, `${job}`, '25 0 0 * * *', () => runs.push({ job, by, delayMs: Date.now() - DUE_MS }), { retry });
+  const atStart = await during(DUE_MS - 1 - Date.now());
+  const work = await during(9000);
+  expect(runs.map(({ job }) => job).sort((a, b) => a - b)).toEqual(range(count));
+  const most = Math.max(...all.map((locks) => runs.filter(({ by }) => by === locks).length));
+  return { atStart, work, most, delayMs: Math.max(...runs.map(({ delayMs }) => delayMs)) };
+}
+
+test.each([
+  [100, 10],
+  [LOCK_LIMITS.claimsPerSessionMax, LOCK_LIMITS.nameLengthMax],
+])('%i locks with names of %i characters share writes', async (count, length) => {
+  const { all, during } = await replicas([1, 1]);
+  const take = (locks: Locks) => Promise.all(range(count).map((n) => locks.acquire(`${n}`.padEnd(length, '語'))));
+  const held = take(all[0] as Locks);
+  expect((await during(100)).writes).toBeLessThanOrEqual(2);
+  const next = take(all[1] as Locks);
+  expect((await during(100)).writes).toBeLessThanOrEqual(2);
+  for (const lock of await held) void lock.release();
+  expect((await during(100)).writes).toBeLessThanOrEqual(2);
+  expect((await next).filter(({ signal }) => !signal.aborted)).toHaveLength(count);
+});
+
+test('a large turn without a response takes effect once', async () => {
+  const [locks] = (await replicas([1])).all as [Locks];
+  await Promise.all([locks.acquire('first'), pass(100)]);
+  const taking = Promise.all(range(500).map((n) => locks.acquire(`${n}`)));
+  // The first lock has a turn of its own.
+  world.backend.traps.written.push(
+    () => {},
+    (link) => Object.assign(link, { isDead: true }),
+  );
+  await pass(9000);
+  const tokens = (await taking).map(({ token }) => token);
+  expect([world.backend.traps.written, tokens]).toEqual([[], range(500).map((n) => (tokens[0] as number) + n)]);
+});
+
+test('1,000 jobs on three replicas write under 15 MB', async () => {
+  const { atStart, work, most } = await fire(1000, [1, 1, 1]);
+  expect(atStart.reads).toBeLessThan(50);
+  expect(work.writes).toBeLessThan(60);
+  expect(work.bytes).toBeLessThan(15e6);
+  expect(most).toBeLessThanOrEqual(600);
+});
+
+test.each([
+  ['equally near', [1, 1, 1], false],
+  ['at different distances', [1, 3, 20], false],
+  ['at different distances, with retry', [1, 3, 20], true],
+  ['160 ms a call away', [80, 80, 80], false],
+])('no replica runs most jobs: %s', async (_, latenciesMs, retry) => {
+  expect((await fire(100, latenciesMs, retry)).most).toBeLessThanOrEqual(60);
+});
+
+test.each([
+  [48, 50],
+  [300, 300],
+])('servers without the schedules delay %i jobs under %i ms', async (count, delayMsMax) => {
+  for (const _ of range(5)) await world.start();
+  const { work, delayMs } = await fire(count, [1]);
+  expect(work.writes).toBeLessThan(20);
+  expect(delayMs).toBeLessThan(delayMsMax);
+});
