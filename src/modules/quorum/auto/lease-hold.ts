@@ -1,40 +1,40 @@
 /** The wait for the leases of an earlier quorum to expire. Until it ends, this member founds and resumes nothing. */
-import { NEVER, type PilotContext } from './context.js';
+import type { PilotOptions } from './effects.js';
 import type { Status } from './status.js';
+import { NEVER } from './times.js';
 
 export class LeaseHold {
   untilMs = NEVER;
   /** The longest lease of another member, and when it was last reported. */
   #longest = { ms: 0, atMs: NEVER };
 
-  constructor(private readonly pilot: PilotContext) {}
+  constructor(private readonly options: PilotOptions) {}
 
   /** The longest lease that any known replica may have granted. */
   get longestMs(): number {
-    return Math.max(this.pilot.options.longestMs(), this.#longest.ms);
+    return Math.max(this.options.longestMs(), this.#longest.ms);
   }
 
-  extend(holdMs: number): void {
-    this.untilMs = Math.max(this.untilMs, this.pilot.nowMs + holdMs);
+  extend(holdMs: number, nowMs: number): void {
+    this.untilMs = Math.max(this.untilMs, nowMs + holdMs);
   }
 
   /** Waits out the longest lease from now, in place of any earlier wait. */
-  restart(): void {
-    this.untilMs = this.pilot.nowMs + this.longestMs;
+  restart(nowMs: number): void {
+    this.untilMs = nowMs + this.longestMs;
   }
 
   /** Takes over the wait of a quorum that this member joins. */
-  adopt({ holdMs, longestMs }: Status): void {
-    if (longestMs > this.#longest.ms) this.#longest = { ms: longestMs, atMs: this.pilot.nowMs };
-    this.extend(holdMs);
+  adopt({ holdMs, longestMs }: Status, nowMs: number): void {
+    if (longestMs > this.#longest.ms) this.#longest = { ms: longestMs, atMs: nowMs };
+    this.extend(holdMs, nowMs);
   }
 
   /** A recovery must also wait out the leases of voters with other options, which may all be gone by then. */
-  onStatus({ longestMs, grantsMs }: Status, isLed: boolean): void {
-    const { nowMs, options } = this.pilot;
+  onStatus({ longestMs, grantsMs }: Status, isLed: boolean, nowMs: number): void {
     // While there is a leader, only values at first hand count, so that those of former replicas expire.
     const ms = isLed ? grantsMs : longestMs;
-    const hasExpired = isLed && nowMs - this.#longest.atMs > 2 * this.#longest.ms + 10 * options.leaseMs;
+    const hasExpired = isLed && nowMs - this.#longest.atMs > 2 * this.#longest.ms + 10 * this.options.leaseMs;
     if (ms >= this.#longest.ms || hasExpired) this.#longest = { ms, atMs: nowMs };
   }
 }

@@ -1,38 +1,78 @@
-/** Decides when a leaving member may exit, where no leader's response can tell it. */
-import type { Replica } from '../replica.js';
-import { type PilotContext, SETTLE } from './context.js';
+/** The stages in which a member gives up its quorum, and when it may exit although no leader's response says so. */
+import { VOTERS_MAX } from './choice.js';
+import type { PilotOptions } from './effects.js';
+import type { PeerStatuses } from './peers.js';
+import { NEVER, SETTLE } from './times.js';
 
 /** In leases: the longest leave. Platforms kill a process after 10 s or more, which is five default leases. */
 const LEAVE_MAX = 5;
 
-interface LeavingPilot extends PilotContext {
-  readonly polledAtMs: number;
-  readonly leaderTracker: { readonly followedAtMs: number };
-  readonly hasLeft: boolean;
-  readonly problem: string | undefined;
-  end(): void;
-  exit(recipients: readonly string[]): void;
-}
+/**
+ * - `draining`: it gives up its vote, and goes on using the quorum.
+ * - `leaving`: it waits until the quorum can do without it.
+ * - `left`: no input has an effect.
+ */
+export type Stage = 'staying' | 'draining' | 'leaving' | 'left';
 
-/** @param forMs - how long this member has been leaving. */
-export function tryToLeave(pilot: LeavingPilot, replica: Replica | undefined, forMs: number): void {
-  const { leaseMs, tagged } = pilot.options;
-  const { peers } = pilot;
-  // An empty replica has confirmed nothing, so no leader can have made it a voter.
-  if (!replica || replica.fresh) pilot.exit(replica && pilot.leader ? [pilot.leader] : []);
-  else if (replica.leader?.needs?.length === 1) {
-    // The last voter ends the quorum only if nobody can succeed it.
-    const candidates = peers.candidates(pilot.nowMs);
-    const unknown = tagged().filter((name) => !peers.isLeaving(name));
-    if (pilot.nowMs >= pilot.polledAtMs + leaseMs / 16)
-      for (const name of [...candidates, ...unknown]) pilot.requestStatus(name);
-    const knowsAll = unknown.length === 0 && pilot.nowMs >= pilot.leaderTracker.followedAtMs + leaseMs;
-    if (candidates.length === 0 && (knowsAll || forMs >= SETTLE * leaseMs)) {
-      pilot.end();
-      pilot.exit(peers.names);
-    }
+export class Departure {
+  stage: Stage = 'staying';
+  #leavingAtMs = NEVER;
+  /** The latest search for voters. `undefined` without a drain, since only a member that has drained searches. */
+  #searchedAtMs: number | undefined;
+
+  constructor(
+    private readonly options: PilotOptions,
+    private readonly peers: PeerStatuses,
+  ) {}
+
+  get isLeaving(): boolean {
+    return this.stage === 'leaving' || this.stage === 'left';
   }
-  if (pilot.hasLeft || (forMs < LEAVE_MAX * leaseMs && pilot.problem === undefined)) return;
-  pilot.log('warn', 'this member leaves although no leader has confirmed that the quorum can do without its vote');
-  pilot.exit(pilot.voters);
+
+  drain(): void {
+    if (this.stage === 'staying') this.stage = 'draining';
+    this.#searchedAtMs ??= NEVER;
+  }
+
+  leave(nowMs: number): void {
+    if (this.isLeaving) return;
+    this.stage = 'leaving';
+    this.#leavingAtMs = nowMs;
+  }
+
+  /**
+   * A draining member cannot wait for its polls: it has a second to release its locks, and all voters that it knows may
+   * have been replaced. They know their successors until they exit, and those are usually the newest replicas.
+   * @returns the members to ask for the leader.
+   */
+  search(voters: readonly string[], nowMs: number): string[] {
+    if (this.#searchedAtMs === undefined || nowMs < this.#searchedAtMs + this.options.leaseMs / 16) return [];
+    this.#searchedAtMs = nowMs;
+    return [...voters, ...this.#staying().slice(-VOTERS_MAX)];
+  }
+
+  /** The members that a last voter asks, because they may succeed it. */
+  successors(nowMs: number): string[] {
+    return [...this.peers.candidates(nowMs), ...this.#staying()];
+  }
+
+  /**
+   * A last voter ends the quorum only if nobody can succeed it.
+   * @param followedAtMs - when another member last led.
+   */
+  mayEnd(followedAtMs: number, nowMs: number): boolean {
+    const { leaseMs } = this.options;
+    if (this.peers.candidates(nowMs).length > 0) return false;
+    const knowsAll = this.#staying().length === 0 && nowMs >= followedAtMs + leaseMs;
+    return knowsAll || nowMs - this.#leavingAtMs >= SETTLE * leaseMs;
+  }
+
+  isOverdue(nowMs: number): boolean {
+    return nowMs - this.#leavingAtMs >= LEAVE_MAX * this.options.leaseMs;
+  }
+
+  /** The tagged members that are not known to leave. */
+  #staying(): string[] {
+    return this.options.tagged().filter((name) => !this.peers.isLeaving(name));
+  }
 }

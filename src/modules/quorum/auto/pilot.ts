@@ -1,8 +1,16 @@
 /**
- * Automatic voters at one member, as a pure state machine beside its replica. It finds or founds the
- * quorum. `leader-tracker.ts` follows its leader, `steering.ts` changes the voters, `rivals.ts` chooses between two
- * quorums, `diagnosis.ts` finds a lost majority, `lease-hold.ts` waits out old leases, and `leaving.ts` decides when a
- * leaving member may exit.
+ * Automatic voters at one member, as a pure state machine beside its replica. After each input, `#proceed()` does what
+ * is due. The other files of this folder each own one concern, and none of them knows this class.
+ *
+ * The words of this folder:
+ * - *pilot*: this machine, after Consul's autopilot. It finds or founds the quorum, and chooses its voters.
+ * - *candidate*: a full member with the tag. It runs a replica, and may be made a voter. Other members are *clients*.
+ * - *origin*: identifies one quorum among all that were founded or recovered under a name. Another one is a *rival*.
+ * - *boot*: identifies one process of a member. *view*: the end of a log, with the voters at that point.
+ * - *survey*: a lookup of the option `join`. *roll call*: asks all members behind it, before founding or recovering.
+ * - *ask*: to send a member this one's status, and get that member's in return.
+ *
+ * A member is in one {@link State} towards the quorum, and in one `Stage` of `leaving.ts`.
  *
  * A quorum always starts with one voter and a snapshot, both when it is founded and when it is
  * recovered. It then grows by joint consensus. Every request and response carries its sender's status:
@@ -22,121 +30,133 @@
  * - Effects run after `handle()` returns. So after a `replace` effect, `options.replica()` is still the old replica,
  *   and `#proceed()` waits for the next input.
  * - Apart from roll calls, at most one request to each member is in flight.
- * - After `hasLeft`, no input has an effect.
  * @source Consul's bootstrap_expect and autopilot; Akka Cluster Bootstrap
  */
 
 import { SKEW_MS, termAt } from '../clock.js';
 import type { ReplicaInput } from '../input.js';
-import { type Configuration, nameOf, votersOf } from '../log.js';
+import { nameOf, votersOf } from '../log.js';
 import type { SavedState } from '../messages.js';
 import type { Replica } from '../replica.js';
-import { startUpMs, VOTERS_MAX } from './choice.js';
-import { LOST, NEVER, SETTLE } from './context.js';
+import { startUpMs } from './choice.js';
 import { Diagnosis } from './diagnosis.js';
 import type { PilotEffect, PilotInput, PilotOptions, RequestEffect } from './effects.js';
 import { type Found, founding } from './founding.js';
 import { LeaderTracker } from './leader-tracker.js';
 import { LeaseHold } from './lease-hold.js';
-import { tryToLeave } from './leaving.js';
+import { Departure } from './leaving.js';
 import { PeerStatuses } from './peers.js';
+import { Polls } from './polls.js';
 import { Proofs } from './proofs.js';
 import { type Recover, type Recovery, recovering } from './recovery.js';
-import { Rivals } from './rivals.js';
+import { choose, Meetings, stops } from './rivals.js';
 import { RollCall, type RollCallEffect, type Survey } from './roll-call.js';
-import { isLater, type Origin, outranks, type Reply, replicaId, type Status, type View } from './status.js';
+import { isLater, type Origin, outranks, type Reply, replicaId, type Status } from './status.js';
 import { Steering } from './steering.js';
+import { TermFloor } from './term-floor.js';
+import { LOST, NEVER } from './times.js';
+import { Views } from './views.js';
 
 /** In leases: how long an operator's confirmation holds. Source: guess, many attempts. */
 export const CONFIRMED = 5;
-/** Source: the most grants that one command of the locks can cause. */
-const TOKENS_PER_ENTRY = 1000;
-/** Lock tokens count up from a term, which may be ahead of the clock. Source: the most tokens of one second. */
-const TOKEN_MARGIN = 1_000_000;
+
+type State =
+  /** It knows no quorum. A candidate tries to found one. */
+  | { readonly name: 'outside'; readonly origin?: undefined }
+  /** Its replica has not started yet. The start is repeated if the application's `restore` throws. */
+  | {
+      readonly name: 'starting';
+      readonly origin: Origin;
+      readonly id: string;
+      readonly saved: SavedState | undefined;
+      readonly atMs: number;
+    }
+  /** Its replica runs, or it is a client. */
+  | { readonly name: 'inside'; readonly origin: Origin };
 
 export class Pilot {
   wakeAtMs = NEVER;
-  readonly #startMs: number;
+  /** The time of the current input, and its effects. */
+  #nowMs: number;
   #effects: PilotEffect[] = [];
 
-  origin: Origin | undefined;
+  #state: State = { name: 'outside' };
   /** The id of the latest quorum that its last voter has ended. It is not adopted again. */
-  ended: string | undefined;
-  /** Changes when this member gives up a quorum. If it returns there, it has forgotten its votes. */
-  boot: string;
+  #ended: string | undefined;
+  /** How often this member has given up a quorum for another. */
   #switches = 0;
-  /** The latest end of the log that another member has reported. */
-  #view: View | undefined;
-  /** A leader raises its term to this, so that its tokens exceed those of a quorum that has stopped. */
-  #floor = 0;
-  /** A rival joins only a leader. So a leader delays its election until then, or until a member reports the floor. */
-  #raiseAtMs = NEVER;
-  /** The replica is being replaced by an effect of this input. */
-  #isReplacing = false;
-  /** A replica that has not started yet. The start is repeated if the application's `restore` throws. */
-  #starting: { id: string; saved: SavedState | undefined; atMs: number } | undefined;
+  /** How often this member has told a founder that it knows no quorum. */
+  #promises = 0;
+  /** When the next survey for {@link Proofs} may start. */
+  #surveyAtMs = NEVER;
+  #confirmedUntilMs = NEVER;
 
   /** The members with a request in flight, except for a roll call. */
   readonly pendingRequests = new Set<string>();
-  /** How often this member has told a founder that it knows no quorum. */
-  #promises = 0;
-  polledAtMs = NEVER;
-  #polls: number;
-  #lookUpAtMs = NEVER;
-  #confirmedUntilMs = NEVER;
-
-  #drains = false;
-  #soughtAtMs = NEVER;
-  #leavingAtMs: number | undefined;
-  hasLeft = false;
-
   readonly peers: PeerStatuses;
-  readonly rollCall: RollCall<Found | Recover>;
-  readonly proofs = new Proofs();
-  readonly leaderTracker: LeaderTracker;
-  readonly #hold: LeaseHold = new LeaseHold(this);
-  readonly #diagnosis: Diagnosis = new Diagnosis(this);
-  readonly #rivals: Rivals = new Rivals(this);
-  readonly #steering: Steering = new Steering(this);
+  readonly #startMs: number;
+  readonly #proofs = new Proofs();
+  readonly #meetings = new Meetings();
+  readonly #rollCall: RollCall<Found | Recover>;
+  readonly #views: Views;
+  readonly #leader: LeaderTracker;
+  readonly #polls: Polls;
+  readonly #hold: LeaseHold;
+  readonly #floor: TermFloor;
+  readonly #steering: Steering;
+  readonly #diagnosis: Diagnosis;
+  readonly #departure: Departure;
 
   constructor(
-    readonly options: PilotOptions,
-    public nowMs: number,
+    private readonly options: PilotOptions,
+    nowMs: number,
   ) {
-    this.rollCall = new RollCall(options.name, options.hasSeeds);
-    this.boot = options.boot;
-    this.#startMs = nowMs;
+    this.#startMs = this.#nowMs = nowMs;
     this.peers = new PeerStatuses(options.leaseMs);
-    this.leaderTracker = new LeaderTracker(this);
-    this.#polls = Math.floor(options.random() * 2 ** 16);
+    this.#rollCall = new RollCall(options.name, options.hasSeeds);
+    this.#views = new Views(options, this.peers);
+    this.#leader = new LeaderTracker(options, nowMs);
+    this.#polls = new Polls(options, this.#views);
+    this.#hold = new LeaseHold(options);
+    this.#floor = new TermFloor(options);
+    this.#steering = new Steering(options, this.peers, this.#proofs, this.#views);
+    this.#diagnosis = new Diagnosis(options);
+    this.#departure = new Departure(options, this.peers);
+  }
+
+  get origin(): Origin | undefined {
+    return this.#state.origin;
   }
 
   get leader(): string | undefined {
-    return this.leaderTracker.name;
+    return this.#leader.name;
   }
 
   get problem(): string | undefined {
     return this.#diagnosis.problem;
   }
 
-  get missing(): readonly string[] | undefined {
-    return this.#diagnosis.missing;
-  }
-
-  get isStartingReplica(): boolean {
-    return this.#starting !== undefined;
-  }
-
-  /** The names of the voters, as far as this member knows. */
   get voters(): readonly string[] {
-    const { voters, next = voters } = this.latestView()?.configuration ?? { voters: [] };
-    return next.map(nameOf);
+    return this.#views.voters;
   }
 
-  /** How many voters decide, as far as this member knows. While they change, it is the smaller number. */
   get seats(): number {
-    const { voters, next = voters } = this.latestView()?.configuration ?? { voters: [] };
-    return Math.min(voters.length, next.length);
+    return this.#views.seats;
+  }
+
+  /** Changes when this member gives up a quorum. If it returns there, it has forgotten its votes. */
+  get #boot(): string {
+    return this.#switches > 0 ? `${this.#switches}-${this.options.boot}` : this.options.boot;
+  }
+
+  /** Whether the quorum has lost its majority. */
+  get #isLost(): boolean {
+    return this.#diagnosis.missing !== undefined;
+  }
+
+  /** Whether an effect of this input replaces or stops the replica. */
+  get #isReplacing(): boolean {
+    return this.#effects.some(({ type }) => type === 'replace');
   }
 
   /** Why nothing is granted, including the wait after a recovery. */
@@ -155,234 +175,336 @@ export class Pilot {
     return `${term} ${leader?.isReady ?? following?.id} ${Math.min(committed, log.configurationIndex)} ${eligible}`;
   }
 
-  #ownView(): View | undefined {
-    const log = this.options.replica()?.log;
-    return log?.lastIndex ? { term: log.lastTerm, index: log.lastIndex, configuration: log.configuration } : undefined;
-  }
-
-  latestView(): View | undefined {
-    const own = this.#ownView();
-    return isLater(this.#view, own) ? this.#view : own;
-  }
-
   /** @param request - the request that carries the status; absent for a response. */
   status(nowMs: number, request?: RequestEffect): Status {
     const { isCandidate, name, longestMs, recovers } = this.options;
     const replica = this.options.replica();
-    const leaves = this.#leavingAtMs !== undefined;
-    const role = leaves || this.#drains ? 'leaving' : 'candidate';
-    const { gone } = this.proofs;
+    const { stage } = this.#departure;
+    const role = stage === 'staying' ? 'candidate' : 'leaving';
+    const { gone } = this.#proofs;
     return {
-      boot: this.boot,
+      boot: this.#boot,
       role: isCandidate ? role : 'client',
       eligible: replica?.eligible ?? true,
       origin: this.origin,
-      ended: this.ended,
-      founding: this.rollCall.excludes && (!request || request.pass !== undefined),
+      ended: this.#ended,
+      founding: this.#rollCall.excludes && (!request || request.pass !== undefined),
       holdMs: Math.max(0, this.#hold.untilMs - nowMs),
       longestMs: this.#hold.longestMs,
-      floor: this.#floor,
+      floor: this.#floor.term,
       term: replica?.term ?? 0,
       leader: replica?.leader ? name : replica?.following && nameOf(replica.following.id),
-      own: this.#ownView(),
-      view: this.latestView(),
+      own: this.#views.own,
+      view: this.#views.latest,
       needs: replica?.leader?.needs,
       ageMs: Math.max(0, Math.floor(nowMs - this.#startMs)),
       grantsMs: longestMs(),
-      ...(isCandidate && this.#drains && !leaves && { drains: true }),
-      ...(this.missing && { lost: true }),
+      ...(isCandidate && stage === 'draining' && { drains: true }),
+      ...(this.#isLost && { lost: true }),
       ...(recovers && { recovers }),
       ...(gone.length > 0 && { gone }),
     };
   }
 
   handle(input: PilotInput, nowMs: number): PilotEffect[] {
-    if (this.hasLeft) return [];
-    this.nowMs = nowMs;
-    // A paused process received nothing, which does not mean that the others are down.
-    if (nowMs > this.wakeAtMs + this.options.leaseMs && this.problem === undefined) this.leaderTracker.ledAtMs = nowMs;
+    if (this.#departure.stage === 'left') return [];
+    this.#nowMs = nowMs;
     this.#effects = [];
-    this.#isReplacing = false;
-    if (input.type === 'request') this.#requested(input.from, input.status);
-    else if (input.type === 'reply') this.#replied(input.request, input.reply);
-    else if (input.type === 'surveyed') this.#surveyed(input.pass, input.survey);
-    else if (input.type === 'recover') this.#recover(input.recovery, 'an operator has confirmed that they are stopped');
-    else if (input.type === 'confirm') this.#confirmedUntilMs = nowMs + CONFIRMED * this.options.leaseMs;
-    else if (input.type === 'member-left') this.proofs.left(input.name, this.peers.bootOf(input.name), input.address);
-    else if (input.type === 'drain') this.#beginDrain();
-    else if (input.type === 'missed-leader') this.#seekVoters();
-    else if (input.type === 'leave') this.#beginLeave();
-    if (!this.#isReplacing && !this.hasLeft) this.#proceed();
-    if (this.#isReplacing) this.wakeAtMs = nowMs;
-    if (this.hasLeft) this.wakeAtMs = Number.POSITIVE_INFINITY;
+    // A paused process received nothing, which does not mean that the others are down.
+    if (nowMs > this.wakeAtMs + this.options.leaseMs && this.problem === undefined) this.#leader.ledAtMs = nowMs;
+    this.#take(input);
+    if (!this.#isReplacing) this.#proceed();
+    this.wakeAtMs = this.#nextWakeMs();
     return this.#effects;
   }
 
-  log(level: 'info' | 'warn' | 'error', text: string): void {
-    this.#effects.push({ type: 'log', level, text });
-  }
-
-  input(input: ReplicaInput): void {
-    this.#effects.push({ type: 'input', input });
-  }
-
-  requestStatus(to: string | undefined, pass?: number): void {
-    if (to === undefined || to === this.options.name || (pass === undefined && this.pendingRequests.has(to))) return;
-    if (pass === undefined) this.pendingRequests.add(to);
-    const leaving = this.#leavingAtMs !== undefined;
-    this.#effects.push({ type: 'ask', to, atMs: this.nowMs, pass, promises: this.#promises, leaving });
-  }
-
-  #run(effects: readonly RollCallEffect<Found | Recover>[]): void {
-    for (const effect of effects) {
-      if (effect.type === 'ask') this.requestStatus(effect.to, effect.pass);
-      else if (effect.type === 'survey') this.#effects.push(effect);
-      else if (effect.type === 'recover') this.#recover(effect.recovery, effect.because);
-      else {
-        this.#begin(undefined, termAt(this.options.wallMs()));
-        this.#steering.founders = effect.founders;
-        this.#steering.settleUntilMs = this.nowMs + SETTLE * this.options.leaseMs;
-        this.log('info', 'this member has founded the quorum');
-      }
+  #take(input: PilotInput): void {
+    switch (input.type) {
+      case 'request':
+        this.#onRequest(input.from, input.status);
+        return;
+      case 'reply':
+        this.#onReply(input.request, input.reply);
+        return;
+      case 'surveyed':
+        this.#onSurvey(input.pass, input.survey);
+        return;
+      case 'recover':
+        this.#recover(input.recovery, 'an operator has confirmed that they are stopped');
+        return;
+      case 'confirm':
+        this.#confirmedUntilMs = this.#nowMs + CONFIRMED * this.options.leaseMs;
+        return;
+      case 'member-left':
+        this.#proofs.left(input.name, this.peers.bootOf(input.name), input.address);
+        return;
+      case 'missed-leader':
+        this.#askAll(this.#departure.search(this.voters, this.#nowMs));
+        return;
+      case 'drain':
+        this.#departure.drain();
+        this.#polls.hurry();
+        return;
+      case 'leave':
+        this.#departure.leave(this.#nowMs);
+        this.#polls.hurry();
+        this.#rollCall.abort('this member is leaving', this.#nowMs);
     }
   }
 
-  #surveyed(pass: number | undefined, survey: Survey): void {
-    const { name, tagged, leaseMs } = this.options;
-    if (pass === undefined) this.#lookUpAtMs = this.nowMs + leaseMs;
-    if ('members' in survey)
-      this.proofs.lookedUp(survey, this.leaderTracker.isLed ? [name, ...tagged()] : [], this.nowMs);
-    this.#run(this.rollCall.surveyed(pass, survey, this.nowMs));
+  // What is due after each input.
+
+  /** Each step that can replace the replica ends this, because the later ones would see the old replica. */
+  #proceed(): void {
+    const { origin } = this;
+    const { stage } = this.#departure;
+    const replica = this.options.replica();
+    this.#leader.forgetIfUnlisted();
+    if (origin && replica) this.#watch(replica, origin);
+    else this.#startReplica();
+    if (this.#isReplacing) return;
+    this.#diagnose();
+    if (stage === 'leaving') this.#tryToLeave(replica);
+    else if (stage === 'staying' && origin && replica) this.#tryToRecover(origin);
+    if (!this.#isReplacing && this.#nowMs >= this.#pollAtMs) this.#poll();
   }
 
-  #requested(from: string, status: Status): void {
+  #nextWakeMs(): number {
+    if (this.#departure.stage === 'left') return Number.POSITIVE_INFINITY;
+    if (this.#isReplacing) return this.#nowMs;
+    const deadlines = [this.#hold.untilMs, this.#steering.settleUntilMs, this.#floor.raiseAtMs];
+    return Math.min(this.#pollAtMs, ...deadlines.filter((atMs) => atMs > this.#nowMs));
+  }
+
+  /** Follows the running replica, and steers it while it leads. */
+  #watch(replica: Replica, origin: Origin): void {
+    const nowMs = this.#nowMs;
+    this.#state = { name: 'inside', origin };
+    this.#trackVoters(origin);
+    this.#ask(this.#leader.observe(replica, nowMs));
+    if (replica.isPaused && nowMs >= this.#hold.untilMs && this.#steering.hasSettled(replica, nowMs))
+      this.#tellReplica({ type: 'resume' });
+    this.#steering.countVoters(replica.leader !== undefined, this.#leader.ledAtMs, nowMs);
+    if (this.#floor.isDue(replica, nowMs)) this.#tellReplica({ type: 'raise', term: this.#floor.term });
+    if (!replica.leader) return;
+    const { ask, ids } = this.#steering.steer(replica, origin, this.status(nowMs), this.pendingRequests, nowMs);
+    this.#askAll(ask);
+    if (ids) this.#tellReplica({ type: 'steer', ids });
+  }
+
+  /** No replica runs. Repeats a start that has failed, or else tries to found the quorum. */
+  #startReplica(): void {
+    const { options } = this;
+    const state = this.#state;
+    const nowMs = this.#nowMs;
+    if (state.name === 'starting') {
+      if (nowMs >= state.atMs + options.leaseMs) this.#replace({ ...state, atMs: nowMs });
+    } else if (options.isCandidate && !this.#departure.isLeaving && nowMs >= this.#hold.untilMs) {
+      const isConfirmed = () => this.#nowMs < this.#confirmedUntilMs;
+      this.#onRollCall(this.#rollCall.tick(founding(options, isConfirmed), nowMs));
+    }
+  }
+
+  #diagnose(): void {
+    const { name, leaseMs } = this.options;
+    const { origin } = this;
+    const nowMs = this.#nowMs;
+    const waitedMs = nowMs - this.#leader.ledAtMs;
+    if (!origin) this.#log('warn', this.#diagnosis.unfounded(this.#rollCall.problem, waitedMs, nowMs));
+    else if (this.#state.name === 'starting' && waitedMs >= leaseMs) this.#diagnosis.cannotStart();
+    else {
+      const ownId = replicaId(name, this.#boot, origin);
+      const missing = waitedMs >= LOST * leaseMs ? this.#views.missing(origin, ownId, nowMs) : undefined;
+      this.#log('error', this.#diagnosis.majority(missing, this.#rollCall.problem));
+    }
+  }
+
+  /** Collects proofs while the quorum works, and starts a roll call once its majority is lost. */
+  #tryToRecover(origin: Origin): void {
+    const { options } = this;
+    const proofs = this.#proofs;
+    if (options.autoRecover && options.hasSeeds() && proofs.needsLookup && this.#nowMs >= this.#surveyAtMs) {
+      this.#surveyAtMs = Number.POSITIVE_INFINITY;
+      this.#effects.push({ type: 'survey' });
+    }
+    if (!this.#isLost || !options.recovers) return;
+    const now = () => this.#nowMs;
+    const missing = () => this.#diagnosis.missing ?? [];
+    const survivor = { origin, proofs, now, missing, status: () => this.status(now()) };
+    this.#onRollCall(this.#rollCall.tick(recovering(options, survivor), now()));
+  }
+
+  /** The ways to exit without a leader's consent, which arrives in `#onResponse`. */
+  #tryToLeave(replica: Replica | undefined): void {
+    const departure = this.#departure;
+    const nowMs = this.#nowMs;
+    const isLastVoter = replica?.leader?.needs?.length === 1;
+    // An empty replica has confirmed nothing, so no leader can have made it a voter.
+    if (!replica || replica.fresh) {
+      this.#exit(replica && this.leader ? [this.leader] : []);
+      return;
+    }
+    if (isLastVoter && nowMs >= this.#pollAtMs) this.#askAll(departure.successors(nowMs));
+    if (isLastVoter && departure.mayEnd(this.#leader.followedAtMs, nowMs)) {
+      this.#end();
+      this.#exit(this.peers.names);
+    } else if (departure.isOverdue(nowMs) || this.problem !== undefined) {
+      this.#log('warn', 'this member leaves although no leader has confirmed that the quorum can do without its vote');
+      this.#exit(this.voters);
+    }
+  }
+
+  get #pollAtMs(): number {
+    return this.#polls.dueAtMs(this.#departure.stage, this.leader);
+  }
+
+  #poll(): void {
+    const isLastCall = !this.problem && this.#nowMs - this.#leader.ledAtMs >= (LOST - 1) * this.options.leaseMs;
+    this.#askAll(this.#polls.poll(this.origin, this.leader, isLastCall, this.#nowMs));
+  }
+
+  #trackVoters(origin: Origin): void {
+    const nowMs = this.#nowMs;
+    const latest = this.#views.latest?.configuration;
+    const electorate = this.#leader.isLed(nowMs) ? [] : votersOf(this.#views.electorate(origin, nowMs));
+    this.#proofs.track([...(latest ? votersOf(latest) : []), ...electorate], nowMs);
+    this.#proofs.ran(this.#boot, nowMs);
+  }
+
+  // What other members say.
+
+  #onRequest(from: string, status: Status): void {
     this.#onStatus(from, status);
     if (status.founding) {
       if (!this.origin) this.#promises++;
-      this.rollCall.challenged(from, this.nowMs);
+      this.#rollCall.challenged(from, this.#nowMs);
     }
     // A request may be old. Only a response shows that its quorum still exists, or that its process runs.
-    if (
-      this.#rivals.follows(status, status.leader === from, false) ||
-      this.proofs.sharingSocket(status.boot).length > 0
-    )
-      this.requestStatus(from);
-    else if (this.#rivals.follows(status, true, false)) this.requestStatus(status.leader);
+    const choice = this.#choose(from, status, false);
+    if (choice === 'join' || this.#proofs.sharingSocket(status.boot).length > 0) this.#ask(from);
+    else if (choice === 'ask-leader') this.#ask(status.leader);
   }
 
-  #replied({ to, atMs, pass, promises, leaving }: RequestEffect, reply: Reply): void {
+  #onReply(request: RequestEffect, reply: Reply): void {
+    const { to, atMs, pass } = request;
     if (typeof reply !== 'string') {
       this.#onStatus(to, reply);
-      this.proofs.ran(reply.boot, atMs);
+      this.#proofs.ran(reply.boot, atMs);
     }
     if (pass === undefined) this.pendingRequests.delete(to);
-    else this.#run(this.rollCall.onResponse(pass, to, reply, this.nowMs));
+    else this.#onRollCall(this.#rollCall.onResponse(pass, to, reply, this.#nowMs));
     if (typeof reply === 'string') {
       if (!this.options.tagged().includes(to)) this.peers.forget(to);
-      this.leaderTracker.forget(to);
+      this.#leader.forget(to);
+    } else {
+      this.#considerJoining(request, reply);
+      this.#onResponse(request, reply);
+    }
+  }
+
+  #considerJoining({ to, pass, promises }: RequestEffect, status: Status): void {
+    const choice = this.#choose(to, status, pass !== undefined);
+    if (choice === 'stay') return;
+    // The quorum of a leaving member may end. Only its leader would wait for this member.
+    const mayEnd = !this.origin && status.role === 'leaving' && status.leader !== to;
+    // A founder may rely on what this member has told it since the request was sent.
+    const hasPromised = !this.origin && promises !== this.#promises;
+    if (choice === 'ask-leader' || mayEnd) this.#ask(status.leader);
+    else if (!hasPromised) this.#adopt(status.origin as Origin, status);
+  }
+
+  /** A response from this member's quorum tells who leads, and whether this member may exit. */
+  #onResponse({ to, leaving }: RequestEffect, status: Status): void {
+    if (!this.origin || status.origin?.id !== this.origin.id || status.term < this.#leader.term) {
+      this.#leader.forget(to);
       return;
     }
-    if (reply.origin && this.#rivals.follows(reply, reply.leader === to, pass !== undefined)) {
-      // The quorum of a leaving member may end. Only its leader would wait for this member.
-      if (!this.origin && reply.role === 'leaving' && reply.leader !== to) this.requestStatus(reply.leader);
-      // A founder may rely on what this member has told it since the request was sent.
-      else if (this.origin || promises === this.#promises) this.#adopt(reply.origin, reply);
-    } else if (this.#rivals.follows(reply, true, false)) this.requestStatus(reply.leader);
-    if (!this.origin || reply.origin?.id !== this.origin.id || reply.term < this.leaderTracker.term) {
-      this.leaderTracker.forget(to);
-      return;
-    }
-    this.leaderTracker.onResponse(to, reply);
+    this.#ask(this.#leader.onResponse(to, status, this.#nowMs));
     const replica = this.options.replica();
-    if (!leaving || !replica || this.#isReplacing || reply.term < replica.term) return;
-    if (reply.needs && !reply.needs.includes(replica.id)) this.exit([]);
+    if (!leaving || !replica || this.#isReplacing || status.term < replica.term) return;
+    if (status.needs && !status.needs.includes(replica.id)) this.#exit([]);
   }
 
   /** Handles the fields that mean the same in requests and responses. */
   #onStatus(from: string, status: Status): void {
     const { origin } = this;
-    const isReplica = this.options.isCandidate && status.role !== 'client';
-    this.peers.onStatus(from, status, this.nowMs);
-    if (origin && status.ended === origin.id) {
-      this.end();
+    this.peers.onStatus(from, status, this.#nowMs);
+    if (!origin) return;
+    if (status.ended === origin.id) {
+      this.#end();
       // Locks of that quorum may still be held here.
-      this.#hold.restart();
-    } else if (origin && status.origin?.id === origin.id) {
-      if (status.floor >= this.#floor) this.#raiseAtMs = NEVER;
-      this.#floor = Math.max(this.#floor, status.floor);
-      if (isLater(status.view, this.#view)) this.#view = status.view;
-      this.#hold.onStatus(status, this.leaderTracker.isLed);
-      if (status.gone) {
-        this.#trackVoters(origin);
-        this.proofs.reported(status.gone);
-      }
-    } else if (origin && status.origin && status.origin.id !== this.ended && isReplica) {
-      this.#rivals.met(origin, status.origin, from, status);
-      // The other quorum's members may crash before they join this one and report a floor.
-      const isAhead = status.term > Math.max(this.#floor, this.leaderTracker.term, origin.since);
-      if (!isAhead || this.#rivals.stops(origin, status.origin, status)) return;
-      this.#floor = this.#termAbove(status.term + TOKEN_MARGIN);
-      this.#raiseAtMs = this.nowMs + this.options.leaseMs / 4;
+      this.#hold.restart(this.#nowMs);
+    } else if (status.origin?.id === origin.id) this.#onOwnQuorum(origin, status);
+    else if (status.origin && status.origin.id !== this.#ended) this.#onRival(origin, status.origin, from, status);
+  }
+
+  #onOwnQuorum(origin: Origin, status: Status): void {
+    this.#floor.reported(status.floor);
+    if (isLater(status.view, this.#views.reported)) this.#views.reported = status.view;
+    this.#hold.onStatus(status, this.#leader.isLed(this.#nowMs), this.#nowMs);
+    if (!status.gone) return;
+    this.#trackVoters(origin);
+    this.#proofs.reported(status.gone);
+  }
+
+  #onRival(ours: Origin, theirs: Origin, from: string, status: Status): void {
+    if (!this.options.isCandidate || status.role === 'client') return;
+    const oursStops = stops(ours, this.#isLost, theirs, status);
+    const isLed = oursStops ? this.options.replica()?.leader !== undefined : status.leader === from;
+    this.#log('error', this.#meetings.met(ours, theirs, from, oursStops, isLed));
+    const isAhead = status.term > Math.max(this.#floor.term, this.#leader.term, ours.since);
+    if (isAhead && !oursStops) this.#floor.overtake(status.term, this.#nowMs);
+  }
+
+  #choose(from: string, status: Status, isRollCall: boolean) {
+    const { origin, leader, options } = this;
+    const own = { origin, ended: this.#ended, isCandidate: options.isCandidate, isLost: this.#isLost };
+    return choose({ ...own, knowsLeader: leader !== undefined }, from, status, isRollCall);
+  }
+
+  #onSurvey(pass: number | undefined, survey: Survey): void {
+    const { name, tagged, leaseMs } = this.options;
+    const nowMs = this.#nowMs;
+    if (pass === undefined) this.#surveyAtMs = nowMs + leaseMs;
+    if ('members' in survey) this.#proofs.lookedUp(survey, this.#leader.isLed(nowMs) ? [name, ...tagged()] : [], nowMs);
+    this.#onRollCall(this.#rollCall.surveyed(pass, survey, nowMs));
+  }
+
+  #onRollCall(effects: readonly RollCallEffect<Found | Recover>[]): void {
+    for (const effect of effects) {
+      if (effect.type === 'ask') this.#ask(effect.to, effect.pass);
+      else if (effect.type === 'survey') this.#effects.push(effect);
+      else if (effect.type === 'recover') this.#recover(effect.recovery, effect.because);
+      else this.#found(effect.founders);
     }
   }
 
-  /** A term above all tokens of a quorum that has reached `term`. */
-  #termAbove(term: number): number {
-    return Math.max(term + 1, termAt(this.options.wallMs() + SKEW_MS));
+  // Changes of the state.
+
+  #found(founders: readonly string[]): void {
+    this.#begin(undefined, termAt(this.options.wallMs()));
+    this.#steering.founded(founders, this.#nowMs);
+    this.#log('info', 'this member has founded the quorum');
   }
 
-  #trackVoters(origin: Origin): void {
-    const known = [this.latestView()?.configuration, this.leaderTracker.isLed ? undefined : this.voterSet(origin)];
-    this.proofs.track(
-      known.flatMap((one) => (one ? votersOf(one) : [])),
-      this.nowMs,
-    );
-    this.proofs.ran(this.boot, this.nowMs);
-  }
-
-  #enter(origin: Origin | undefined, saved?: SavedState): void {
-    const { name, isCandidate } = this.options;
-    this.origin = origin;
-    this.#view = this.#diagnosis.missing = undefined;
-    this.#steering.founders = [];
-    this.proofs.track([], this.nowMs);
-    this.leaderTracker.reset();
-    this.polledAtMs = NEVER;
-    this.rollCall.abort('the first attempt is in progress', this.nowMs);
-    this.#replace(origin && isCandidate ? replicaId(name, this.boot, origin) : undefined, saved);
-  }
-
-  #replace(id: string | undefined, saved: SavedState | undefined): void {
-    this.#isReplacing = true;
-    this.#starting = id === undefined ? undefined : { id, saved, atMs: this.nowMs };
-    this.#effects.push({ type: 'replace', id, saved });
-  }
-
-  end(): void {
-    this.ended = this.origin?.id;
-    this.#enter(undefined);
-  }
-
-  #adopt(origin: Origin, status: Status): void {
-    const { floor, view } = status;
-    const { term = 0, index = 0 } = this.latestView() ?? {};
-    const highest = Math.max(this.leaderTracker.term, term) + TOKENS_PER_ENTRY * index;
-    const isBelow = this.missing !== undefined && highest < origin.since;
-    const hadTokens =
-      this.options.isCandidate && this.origin !== undefined && floor <= this.leaderTracker.term && !isBelow;
-    const isRecovery = this.origin?.root === origin.root && this.origin.generation < origin.generation;
-    // The tokens of the quorum that stops must not be above those that follow.
-    this.#floor = hadTokens && !isRecovery ? this.#termAbove(this.leaderTracker.term) : floor;
-    if (this.origin) this.boot = `${++this.#switches}-${this.options.boot}`;
-    this.#enter(origin);
-    this.#view = view;
-    this.#hold.adopt(status);
+  #recover({ origin, term, longestMs }: Recovery, because: string): void {
+    const { leaseMs, isCandidate } = this.options;
+    if (!isCandidate || this.#departure.isLeaving || (this.origin && outranks(this.origin, origin))) return;
+    this.#begin(origin, this.#floor.above(term));
+    // New replicas may have caused the loss, so they do not outvote an established one again.
+    if (this.#nowMs - this.#startMs >= startUpMs(leaseMs)) this.#steering.threeAtMs = NEVER;
+    // A surviving leader may have renewed leases until now. The clock must also reach the new term.
+    const holdMs = Math.max(longestMs, SKEW_MS) + 1.25 * leaseMs;
+    this.#hold.extend(holdMs, this.#nowMs);
+    const text = `recovering with the state of this member; nothing is granted for ${Math.ceil(holdMs)} ms`;
+    this.#log('warn', `${text}. The missing voters are gone: ${because}`);
+    this.#effects.push({ type: 'recovering', because });
   }
 
   /** Starts a quorum whose only voter is this member, with its log if it has one. */
   #begin(previous: Origin | undefined, term: number): void {
     const { name, snapshot: state } = this.options;
-    const boot = this.boot;
+    const boot = this.#boot;
     const generation = previous ? previous.generation + 1 : 0;
     const unique = `${name}#${boot}.${term.toString(36)}`;
     const origin = { id: unique, root: previous?.root ?? unique, generation, since: term };
@@ -395,130 +517,72 @@ export class Pilot {
       : { snapshot: { index: 1, term, configuration, state: state() }, entries: [] };
     this.#enter(origin, { id, term, ...start });
     // Each of them responds, and then asks for this member's status.
-    for (const other of this.options.tagged()) this.requestStatus(other);
+    this.#askAll(this.options.tagged());
   }
 
-  #recover({ origin, term, longestMs }: Recovery, because: string): void {
-    const { leaseMs, isCandidate } = this.options;
-    if (!isCandidate || this.#leavingAtMs !== undefined || (this.origin && outranks(this.origin, origin))) return;
-    this.#begin(origin, this.#termAbove(term));
-    // New replicas may have caused the loss, so they do not outvote an established one again.
-    if (this.nowMs - this.#startMs >= startUpMs(leaseMs)) this.#steering.threeAtMs = NEVER;
-    // A surviving leader may have renewed leases until now. The clock must also reach the new term.
-    const holdMs = Math.max(longestMs, SKEW_MS) + 1.25 * leaseMs;
-    this.#hold.extend(holdMs);
-    const text = `recovering with the state of this member; nothing is granted for ${Math.ceil(holdMs)} ms`;
-    this.log('warn', `${text}. The missing voters are gone: ${because}`);
-    this.#effects.push({ type: 'recovering', because });
+  /** Joins the quorum of another member, with an empty replica. */
+  #adopt(origin: Origin, status: Status): void {
+    const abandoned = { origin: this.origin, term: this.#leader.term, view: this.#views.latest, isLost: this.#isLost };
+    this.#floor.adopt(origin, status.floor, abandoned);
+    if (this.origin) this.#switches++;
+    this.#enter(origin);
+    this.#views.reported = status.view;
+    this.#hold.adopt(status, this.#nowMs);
   }
 
-  #beginDrain(): void {
-    this.#drains = true;
-    this.polledAtMs = NEVER;
+  /** The last voter has left. */
+  #end(): void {
+    this.#ended = this.origin?.id;
+    this.#enter(undefined);
   }
 
-  /**
-   * A draining member cannot wait for its polls: it has a second to release its locks, and all voters that it knows may
-   * have been replaced. They know their successors until they exit, and those are usually the newest replicas.
-   */
-  #seekVoters(): void {
-    const { leaseMs, tagged } = this.options;
-    if (!this.#drains || this.nowMs < this.#soughtAtMs + leaseMs / 16) return;
-    this.#soughtAtMs = this.nowMs;
-    const staying = tagged().filter((name) => !this.peers.isLeaving(name));
-    for (const name of [...this.voters, ...staying.slice(-VOTERS_MAX)]) this.requestStatus(name);
+  /** Forgets all that belongs to the previous quorum. */
+  #enter(origin: Origin | undefined, saved?: SavedState): void {
+    const { name, isCandidate } = this.options;
+    const atMs = this.#nowMs;
+    this.#views.reported = this.#diagnosis.missing = undefined;
+    this.#steering.founders = [];
+    this.#proofs.track([], atMs);
+    this.#leader.reset(atMs);
+    this.#polls.hurry();
+    this.#rollCall.abort('the first attempt is in progress', atMs);
+    if (!origin) this.#replace({ name: 'outside' });
+    else if (!isCandidate) this.#replace({ name: 'inside', origin });
+    else this.#replace({ name: 'starting', origin, id: replicaId(name, this.#boot, origin), saved, atMs });
   }
 
-  #beginLeave(): void {
-    this.#leavingAtMs ??= this.nowMs;
-    this.polledAtMs = NEVER;
-    this.rollCall.abort('this member is leaving', this.nowMs);
+  /** Stops the replica, and starts the one of the new state. */
+  #replace(state: State): void {
+    this.#state = state;
+    const start = state.name === 'starting' ? state : undefined;
+    this.#effects.push({ type: 'replace', id: start?.id, saved: start?.saved });
   }
 
-  exit(recipients: readonly string[]): void {
-    this.hasLeft = true;
-    this.proofs.reported([this.options.replica()?.id ?? '']);
+  #exit(recipients: readonly string[]): void {
+    this.#departure.stage = 'left';
+    this.#proofs.reported([this.options.replica()?.id ?? '']);
     // A replica that kept responding could still be made a voter.
     this.#effects.push({ type: 'replace' }, { type: 'left', recipients });
   }
 
-  #proceed(): void {
-    const { nowMs, origin } = this;
-    const { leaseMs, isCandidate } = this.options;
-    const replica = this.options.replica();
-    const leaves = this.#leavingAtMs !== undefined;
-    this.leaderTracker.forgetIfUnlisted();
-    if (origin && replica) {
-      this.#starting = undefined;
-      this.#trackVoters(origin);
-      this.#watch(replica, origin);
-    } else if (this.#starting) {
-      const { id, saved, atMs } = this.#starting;
-      if (nowMs >= atMs + leaseMs) this.#replace(id, saved);
-    } else if (isCandidate && !leaves && nowMs >= this.#hold.untilMs) {
-      const isConfirmed = () => this.nowMs < this.#confirmedUntilMs;
-      this.#run(this.rollCall.tick(founding(this.options, isConfirmed), nowMs));
-    }
-    if (this.#isReplacing) return;
-    this.#diagnosis.update();
-    if (origin && replica && !leaves && !this.#drains) this.#seekProof(origin);
-    if (this.#isReplacing) return;
-    if (leaves) tryToLeave(this, replica, nowMs - (this.#leavingAtMs ?? nowMs));
-    if (this.hasLeft) return;
-    const calmMs = isCandidate ? leaseMs : 2 * leaseMs;
-    const everyMs = leaves ? leaseMs / 16 : this.leader === undefined || this.#drains ? leaseMs / 4 : calmMs;
-    if (nowMs >= this.polledAtMs + everyMs) this.#poll();
-    const deadlines = [this.#hold.untilMs, this.#steering.settleUntilMs, this.#raiseAtMs].filter(
-      (atMs) => atMs > nowMs,
-    );
-    this.wakeAtMs = Math.min(this.polledAtMs + everyMs, ...deadlines);
+  // Effects.
+
+  #ask(to: string | undefined, pass?: number): void {
+    if (to === undefined || to === this.options.name || (pass === undefined && this.pendingRequests.has(to))) return;
+    if (pass === undefined) this.pendingRequests.add(to);
+    const leaving = this.#departure.isLeaving;
+    this.#effects.push({ type: 'ask', to, atMs: this.#nowMs, pass, promises: this.#promises, leaving });
   }
 
-  #seekProof(origin: Origin): void {
-    const { options, nowMs } = this;
-    const proofs = this.proofs;
-    if (options.autoRecover && options.hasSeeds() && proofs.needsLookup && nowMs >= this.#lookUpAtMs) {
-      this.#lookUpAtMs = Number.POSITIVE_INFINITY;
-      this.#effects.push({ type: 'survey' });
-    }
-    if (!this.missing || !options.recovers) return;
-    const now = () => this.nowMs;
-    const survivor = { origin, proofs, now, missing: () => this.missing ?? [], status: () => this.status(now()) };
-    this.#run(this.rollCall.tick(recovering(options, survivor), nowMs));
+  #askAll(names: readonly (string | undefined)[]): void {
+    for (const name of names) this.#ask(name);
   }
 
-  /** The voters that the next leader needs: those in the latest log of a member that responds. */
-  voterSet(origin: Origin): Configuration {
-    const latest = this.peers.latestLog(origin, this.#ownView(), this.nowMs) ?? this.#view;
-    return latest?.configuration ?? { voters: [] };
+  #tellReplica(input: ReplicaInput): void {
+    this.#effects.push({ type: 'input', input });
   }
 
-  /** Asks the leader, or else one voter. Also asks one tagged member, which may know another quorum. */
-  #poll(): void {
-    const turn = this.#polls++;
-    const next = (names: readonly string[]) => names[turn % names.length];
-    this.polledAtMs = this.nowMs;
-    if (this.leader !== undefined) this.requestStatus(this.leader);
-    else if (this.origin) {
-      const voters = [...new Set([...this.voters, ...votersOf(this.voterSet(this.origin)).map(nameOf)])];
-      // All of them are asked before any is reported as missing.
-      const isLastCall = !this.problem && this.nowMs - this.leaderTracker.ledAtMs >= (LOST - 1) * this.options.leaseMs;
-      for (const name of isLastCall ? voters : [next(voters)]) this.requestStatus(name);
-    }
-    if (this.options.isCandidate || this.leader === undefined) this.requestStatus(next(this.options.tagged()));
-  }
-
-  /** Follows the replica, and steers it while it leads. */
-  #watch(replica: Replica, origin: Origin): void {
-    const { nowMs } = this;
-    const { expect } = this.options;
-    const { leader, term, log } = replica;
-    this.leaderTracker.observe(replica);
-    const hasGrown = leader?.needs && !log.configuration.next && this.voters.length >= Math.min(expect, VOTERS_MAX);
-    if (replica.isPaused && nowMs >= this.#hold.untilMs && (hasGrown || nowMs >= this.#steering.settleUntilMs))
-      this.input({ type: 'resume' });
-    this.#steering.countVoters(leader !== undefined, this.leaderTracker.ledAtMs);
-    if (term < this.#floor && (!leader || nowMs >= this.#raiseAtMs)) this.input({ type: 'raise', term: this.#floor });
-    if (leader) this.#steering.steer(replica, origin);
+  #log(level: 'info' | 'warn' | 'error', text: string | undefined): void {
+    if (text) this.#effects.push({ type: 'log', level, text });
   }
 }

@@ -1,57 +1,55 @@
 /** What a member does when it meets another quorum of the same name. */
-import type { PilotContext } from './context.js';
 import { type Origin, outranks, type Status } from './status.js';
 
-interface MeetingPilot extends PilotContext {
+/** This member at the time of the meeting. */
+export interface Own {
   readonly origin: Origin | undefined;
   readonly ended: string | undefined;
-  readonly missing: readonly string[] | undefined;
+  readonly isCandidate: boolean;
+  readonly knowsLeader: boolean;
+  /** Its quorum has lost its majority. */
+  readonly isLost: boolean;
 }
 
-export class Rivals {
+/**
+ * Whether this member should take the quorum of another member in place of its own.
+ * `ask-leader`: only if that quorum's leader responds itself, because a follower may remember a leader that is gone.
+ */
+export function choose(own: Own, from: string, status: Status, isRollCall: boolean): 'join' | 'ask-leader' | 'stay' {
+  const { origin, role, leader } = status;
+  if (!origin || origin.id === own.ended || origin.id === own.origin?.id) return 'stay';
+  // A client may remember a quorum whose replicas are all gone. It counts only if `join` resolves to it.
+  if (role === 'client') return isRollCall && !own.origin ? 'join' : 'stay';
+  if (!own.origin) return 'join';
+  const ranksHigher = outranks(origin, own.origin);
+  const joinIfLed = leader === from ? 'join' : 'ask-leader';
+  if (own.isCandidate && own.isLost) return ranksHigher ? 'join' : joinIfLed;
+  if (!own.isCandidate && !own.knowsLeader) return ranksHigher || leader !== undefined ? 'join' : 'stay';
+  return ranksHigher ? joinIfLed : 'stay';
+}
+
+/** Whether our quorum is the one that stops: the one without a majority, or else the one of lower rank. */
+export function stops(ours: Origin, isLost: boolean, theirs: Origin, { lost }: Status): boolean {
+  return isLost === (lost === true) ? outranks(theirs, ours) : isLost;
+}
+
+/** Words the error for a meeting of two quorums, once for each rival. */
+export class Meetings {
   /** The quorums whose meeting was logged. */
   #logged: string[] = [];
 
-  constructor(private readonly pilot: MeetingPilot) {}
-
   /**
-   * Whether this member should take the quorum of another member in place of its own.
-   * @param leads - the other member is the leader there. A follower may remember a leader that is gone.
+   * @param isLed - whether the quorum that stops has a leader.
+   * @returns an error to log, unless one quorum is the recovery of the other, which has no leader.
    */
-  follows({ origin, role, leader }: Status, leads: boolean, isRollCall: boolean): boolean {
-    const { pilot } = this;
-    if (!origin || origin.id === pilot.ended || origin.id === pilot.origin?.id) return false;
-    // A client may remember a quorum whose replicas are all gone. It counts only if `join` resolves to it.
-    if (role === 'client') return isRollCall && !pilot.origin;
-    if (!pilot.origin) return true;
-    const isLost = pilot.missing !== undefined;
-    const ranksHigher = outranks(origin, pilot.origin);
-    if (!pilot.options.isCandidate)
-      return pilot.leader === undefined ? ranksHigher || leader !== undefined : ranksHigher && leads;
-    return leads ? ranksHigher || isLost : ranksHigher && isLost;
-  }
-
-  /** Whether our quorum is the one that stops: the one without a majority, or else the one of lower rank. */
-  stops(ours: Origin, theirs: Origin, status: Status): boolean {
-    const isLost = this.pilot.missing !== undefined;
-    return isLost === (status.lost === true) ? outranks(theirs, ours) : isLost;
-  }
-
-  /** Logs that two quorums have met, unless one is the recovery of the other, which has no leader. */
-  met(ours: Origin, theirs: Origin, from: string, status: Status): void {
-    const { pilot } = this;
-    const stops = this.stops(ours, theirs, status);
-    const isLed = stops ? pilot.options.replica()?.leader !== undefined : status.leader === from;
+  met(ours: Origin, theirs: Origin, from: string, oursStops: boolean, isLed: boolean): string | undefined {
     const isRecovery = ours.root === theirs.root && ours.generation !== theirs.generation;
-    if ((isRecovery && !isLed) || this.#logged.includes(theirs.id)) return;
+    if ((isRecovery && !isLed) || this.#logged.includes(theirs.id)) return undefined;
     this.#logged = [theirs.id, ...this.#logged.slice(0, 15)];
-    const outcome = stops ? 'This one stops, discards its state and joins the other' : 'The other one stops';
+    const outcome = oursStops ? 'This one stops, discards its state and joins the other' : 'The other one stops';
     const cause = isRecovery
       ? 'it was recovered while the missing voters were running'
       : 'check that join resolves to every running replica';
-    pilot.log(
-      'error',
-      `member ${from} belongs to a second quorum of this name, so there may have been two leaders. ${outcome}. Cause: ${cause}`,
-    );
+    return `member ${from} belongs to a second quorum of this name, so there may have been two leaders. ${outcome}. Cause: ${cause}`;
   }
 }
