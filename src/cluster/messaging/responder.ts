@@ -1,6 +1,7 @@
 /**
  * Runs request handlers. Each request gets exactly one response within its deadline, even if the
- * handler throws or hangs.
+ * handler throws or hangs. `respond` decides whether a request runs, `#run` takes it through its stages, and `#failure`
+ * says what the caller learns of an error. An *exchange* is the number under which a caller waits for its response.
  */
 
 import type { CounterName } from '../../base/core-metrics.js';
@@ -82,6 +83,9 @@ interface Response {
   readonly payload: Uint8Array;
 }
 
+/** How far a request has come. `removed`: its handler was removed while the schema checked the request. */
+type Stage = 'request-schema' | 'removed' | 'handler' | 'response-schema';
+
 const EMPTY = new Uint8Array();
 
 export class Responder {
@@ -102,7 +106,7 @@ export class Responder {
   readonly #callers = new Map<number, (response: Response) => void>();
   #lastCall = 0;
   #closed: GossipError | undefined;
-  /** Set by `finish()`, and called when the application's last running handler has responded. */
+  /** Present once `finish()` has begun the drain. Called when the application's last running handler has responded. */
   #onIdle: (() => void) | undefined;
 
   constructor(
@@ -193,11 +197,7 @@ export class Responder {
     // No handler has the bare number of a malformed name.
     const { key: type, data } = readNamed(messageType, payload) ?? { key: messageType, data: EMPTY };
     const entry = this.#handlers.get(type);
-    // A draining gateway serves its clients, which have negative exchanges, until it asks them to move.
-    // Their handlers may send requests to this member.
-    const isForClient = exchange < 0 || (this.#callers.size > 0 && effect.from === this.owner.self.id);
-    const isDrained = this.#onIdle && (!isForClient || this.#closed);
-    if (isDrained && !isInternalType(messageType)) this.#reply(exchange, 'unreachable');
+    if (this.#drainRefuses(effect)) this.#reply(exchange, 'unreachable');
     // Go peers use the numbers of our modules for requests of their own.
     else if (from?.protocol === 'v1' && isNativeOnly(messageType)) this.#reply(exchange, 'no-handler');
     else if (intercept && from) intercept(effect, from);
@@ -215,7 +215,16 @@ export class Responder {
     }
   }
 
-  /** Never rejects. */
+  /** Whether a request of the application must go to another member, because this one drains. */
+  #drainRefuses({ exchange, messageType, from }: Incoming): boolean {
+    if (!this.#onIdle || isInternalType(messageType)) return false;
+    // A draining gateway serves its clients, which have negative exchanges, until it asks them to move.
+    // Their handlers may send requests to this member.
+    const isForClient = exchange < 0 || (this.#callers.size > 0 && from === this.owner.self.id);
+    return !isForClient || !!this.#closed;
+  }
+
+  /** Never rejects. It is one async function, because each further one would delay the response by microtasks. */
   async #run(
     exchange: number,
     type: TypeKey,
@@ -225,42 +234,26 @@ export class Responder {
     contexts: Contexts,
   ): Promise<void> {
     const { owner, options } = this;
-    const ofApplication = typeof type === 'number' && isModuleType(type) ? 0 : 1;
-    const deadline = new Deadline(ofApplication === 1);
+    const isOfApplication = typeof type !== 'number' || !isModuleType(type);
+    const deadline = new Deadline(isOfApplication);
+    let stage: Stage = 'request-schema';
+    /** The handler's promise, if it has returned one. */
     let pending: Promise<unknown> | undefined;
     let status: ReplyStatus = 'ok';
     let payload: Uint8Array | undefined;
-    /** The counter of a failure before the handler is called. */
-    let refused: CounterName | '' = 'requestsInvalid';
-    /** Whether the handler has returned, and the schema has its response. */
-    let isValidating = false;
     // Most handlers respond at once, and need no timer.
     const inTime = (work: unknown) => {
       const timeoutMs = entry.timeoutMs?.(value) ?? options.requestTimeoutMs;
       return deadline.race(work, options.clock, timeoutMs, entry.timeoutMs ? `${timeoutMs} ms` : 'requestTimeoutMs');
     };
-    this.#applicationRequests += ofApplication;
+    if (isOfApplication) this.#applicationRequests++;
     this.#working.set(exchange, deadline);
     try {
       const data = await (entry.schema ? inTime(validate(entry.schema, value)) : value);
       if (deadline.reason) throw deadline.reason;
-      refused = this.#handlers.get(type) === entry ? '' : 'requestsWithoutHandler';
-      if (refused) throw new Error('the handler was removed');
-      deadline.hasStarted = true;
-      const start = () => entry.handler(new LazyRequest(data, from, deadline));
-      const handle = (entry.cancellable && owner.calls?.cancellations.wrap(exchange, deadline, start)) || start;
-      const check = (result: unknown) => {
-        try {
-          if (!deadline.reason) owner.encode(result);
-        } catch (error) {
-          // The schema may remove what the codec refuses.
-          if (!entry.answerSchema) throw error;
-        }
-        return result;
-      };
-      // `tracing.around` must see a response that cannot be encoded, and may still remove fields from one that can.
-      const run = ofApplication && options.tracer.isWrapping ? () => andThen(handle(), check) : handle;
-      let response = ofApplication ? options.tracer.run('request', type, run, { user: from.user, ...contexts }) : run();
+      stage = this.#handlers.get(type) === entry ? 'handler' : 'removed';
+      if (stage === 'removed') throw new Error('the handler was removed');
+      let response = this.#start(exchange, type, entry, data, from, deadline, contexts);
       if (typeof (response as PromiseLike<unknown>)?.then === 'function') {
         pending = Promise.resolve(response);
         response = await inTime(pending);
@@ -268,37 +261,25 @@ export class Responder {
       // The handler may have closed this member, or given up because its caller has gone.
       if (deadline.reason) throw deadline.reason;
       if (entry.answerSchema) {
-        isValidating = true;
+        stage = 'response-schema';
         const pruned = owner.outgoing.response(type, entry.answerSchema, response);
         response = (isThenable(pruned) ? ((await inTime(pruned)) as Pruned) : pruned).data;
       }
       payload = owner.encode(response);
     } catch (error) {
+      // `close()` has responded already.
       if (this.#closed && error === this.#closed) return;
-      status = refused === 'requestsWithoutHandler' ? 'no-handler' : 'failed';
+      /** The handler, if its signal has told it to stop. */
+      const signaled = deadline.isSignaled && pending;
       // `leave()` gives an aborted handler time to save.
-      if (pending && ofApplication && this.#onIdle && deadline.isSignaled) owner.handlers.early.add(pending);
-      // This member closes, or the caller has gone.
-      if (deadline.reason && error === deadline.reason && deadline.reason.code !== 'ERR_TIMEOUT')
-        [status, payload] = ['unreachable', markOf(deadline)];
-      else if (refused) owner.invalid(refused, type, error, `type ${type} from ${from.id}`);
-      else if (error instanceof RequestError) payload = encodeFailure(error, options);
-      else {
-        const isInvalid = isValidating && (error as GossipError).code === 'ERR_INVALID_DATA';
-        owner.failed(error, type);
-        // A handler that is late may still succeed, or wait for a write that is applied. Only its own error tells.
-        const isLate = error === deadline.reason;
-        const isTemporary = isLate
-          ? pending && deadline.isSignaled && (await this.#givesUp(pending))
-          : isTemporaryFailure(error);
-        if (isInvalid) payload = encodeReason('response', options);
-        else if (isTemporary && ofApplication) payload = encodeReason('temporary', options);
-        else payload = encodeCodecFailure(error, options);
-      }
-      // An exception of the schema (`cause`) stays private.
-      if (refused === 'requestsInvalid' && isSchemaIssue(error)) payload = encodeFailure(error, options);
+      if (signaled && isOfApplication && this.#onIdle) owner.handlers.early.add(signaled);
+      [status, payload] = this.#failure(error, stage, deadline, type, from);
+      // A handler that is late may still succeed, or wait for a write that is applied. Only its own error tells.
+      const isLate = status === 'failed' && error === deadline.reason;
+      if (isLate && signaled && (await this.#givesUp(signaled)) && isOfApplication)
+        payload = encodeReason('temporary', options);
     } finally {
-      this.#applicationRequests -= ofApplication;
+      if (isOfApplication) this.#applicationRequests--;
       this.#working.delete(exchange);
       deadline.end();
     }
@@ -306,6 +287,58 @@ export class Responder {
     // A new map, because V8 never shrinks an old one.
     if (this.#working.size === 0) this.#working = new Map();
     if (this.#applicationRequests === 0) this.#onIdle?.();
+  }
+
+  /** Calls a handler, inside the wrappers for cancellation and tracing. @returns what it returns. */
+  #start(
+    exchange: number,
+    type: TypeKey,
+    entry: Entry,
+    data: unknown,
+    from: Member,
+    deadline: Deadline,
+    contexts: Contexts,
+  ): unknown {
+    const { owner, options } = this;
+    deadline.hasStarted = true;
+    const start = () => entry.handler(new LazyRequest(data, from, deadline));
+    const handle = (entry.cancellable && owner.calls?.cancellations.wrap(exchange, deadline, start)) || start;
+    if (!deadline.isOfApplication) return handle();
+    const check = (result: unknown) => {
+      try {
+        if (!deadline.reason) owner.encode(result);
+      } catch (error) {
+        // The schema may remove what the codec refuses.
+        if (!entry.answerSchema) throw error;
+      }
+      return result;
+    };
+    // `tracing.around` must see a response that cannot be encoded, and may still remove fields from one that can.
+    const run = options.tracer.isWrapping ? () => andThen(handle(), check) : handle;
+    return options.tracer.run('request', type, run, { user: from.user, ...contexts });
+  }
+
+  /** Counts and logs the error of a request. @returns the response, whose payload is what the caller may know. */
+  #failure(error: unknown, stage: Stage, deadline: Deadline, type: TypeKey, from: Member): [ReplyStatus, Uint8Array?] {
+    const { owner, options } = this;
+    const { reason } = deadline;
+    // This member closes, or the caller has gone.
+    if (reason && error === reason && reason.code !== 'ERR_TIMEOUT') return ['unreachable', markOf(deadline)];
+    if (stage === 'removed') {
+      owner.invalid('requestsWithoutHandler', type, error, `type ${type} from ${from.id}`);
+      return ['no-handler'];
+    }
+    if (stage === 'request-schema') {
+      owner.invalid('requestsInvalid', type, error, `type ${type} from ${from.id}`);
+      // An exception of the schema (`cause`) stays private.
+      return ['failed', isSchemaIssue(error) ? encodeFailure(error, options) : undefined];
+    }
+    if (error instanceof RequestError) return ['failed', encodeFailure(error, options)];
+    owner.failed(error, type);
+    if (stage === 'response-schema' && (error as GossipError).code === 'ERR_INVALID_DATA')
+      return ['failed', encodeReason('response', options)];
+    const isTemporary = deadline.isOfApplication && error !== reason && isTemporaryFailure(error);
+    return ['failed', isTemporary ? encodeReason('temporary', options) : encodeCodecFailure(error, options)];
   }
 
   /** Whether a handler whose signal has just aborted fails at once because of that, as one that waits for a lock does. */
