@@ -87,9 +87,10 @@ export function makeEntry(data: EntryData, valueBytes: number): Entry {
     replaced,
     id,
     bytes,
-    part: low % PARTS,
-    hashLow,
-    hashHigh,
+    // Signed integers fit in the object. Others take 16 bytes each.
+    part: low & (PARTS - 1),
+    hashLow: hashLow | 0,
+    hashHigh: hashHigh | 0,
   };
 }
 

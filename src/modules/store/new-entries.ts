@@ -52,7 +52,7 @@ export function newEntries(write: Write, replica: WritingReplica): Entry[] {
       .filter(({ removed }) => !removed)
       .map(removedEntry);
   }
-  const seen = [...table.field(kind, key, field ?? '')].filter(({ removed }) => !removed);
+  const seen = kind === 'register' ? [] : table.field(kind, key, field ?? '').filter(({ removed }) => !removed);
   if (write.type === 'increment') {
     const sum = (seen.find((one) => one.writer === writer)?.value as number | undefined) ?? 0;
     if (!Number.isFinite(sum + write.by))
@@ -68,7 +68,6 @@ export function newEntries(write: Write, replica: WritingReplica): Entry[] {
     );
   }
   const entry = own(value, bytes, false, expiresAtMs);
-  if (kind === 'register') return [entry];
   return [entry, ...seen.filter((one) => one.writer !== writer).map(removedEntry)];
 }
 

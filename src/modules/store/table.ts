@@ -134,11 +134,14 @@ export class Table {
     }
   }
 
-  /** The entries of a field. A register has one; otherwise there is one for each writer. */
-  field(kind: Kind, key: string, field: string): readonly Entry[] {
+  /**
+   * The entries of a field. A register has one; otherwise there is one for each writer.
+   * @param id - that of any entry of the field, which saves building and hashing a string.
+   */
+  field(kind: Kind, key: string, field: string, id?: string): readonly Entry[] {
     if (!isKey(key)) return [];
     if (kind !== 'register') return this.#keys.get(`${kind}\0${key}`)?.get(field) ?? [];
-    const entry = this.#entries.get(idOf({ kind, key, field, writer: '' }));
+    const entry = this.#entries.get(id ?? idOf({ kind, key, field, writer: '' }));
     return entry ? [entry] : [];
   }
 
@@ -197,11 +200,10 @@ export class Table {
     return visibleOf(kind, this.field(kind, key, field), nowMs);
   }
 
-  /** The value last reported to watchers. */
-  shown(kind: Kind, key: string, field: string): unknown {
-    const [first] = this.field(kind, key, field);
-    if (first && this.#over.has(first.id)) return undefined;
-    return this.visible(kind, key, field, 0);
+  /** The value of an entry's field that was last reported to watchers. */
+  shown({ kind, key, field, id }: Pick<Entry, 'kind' | 'key' | 'field'> & { id?: string }): unknown {
+    const entries = this.field(kind, key, field, id);
+    return entries[0] && this.#over.has(entries[0].id) ? undefined : visibleOf(kind, entries, 0);
   }
 
   /** Whether new entries fit within the limits. @param freed - entries that would be dropped first. */

@@ -3,6 +3,7 @@
 import { isolate } from '../../base/async-context.js';
 import { GossipError } from '../../base/errors.js';
 import type { Caller } from '../../base/hot-reload.js';
+import type { ReadOnly } from '../../base/read-only.js';
 import { checkKind, readOptions } from '../../base/read-options.js';
 import { ChangeQueue } from './change-queue.js';
 import type { Kind } from './entry.js';
@@ -113,14 +114,15 @@ export class Watchers {
     }
   }
 
-  notify(given: Change): void {
+  /** @param readOnly - its copy of bytes stays in memory beside the original, so it is made only for watchers. */
+  notify(given: Change, readOnly: ReadOnly): void {
     if (this.#watchers.size === 0) return;
     const { kind, key, field, value, local, bytes } = given;
     const change: StoreChange = Object.freeze({
       kind,
       key,
       field: kind === 'set' ? elementOf(field) : kind === 'map' ? field : undefined,
-      value,
+      value: readOnly.of(value),
       local,
     });
     const candidates = [...(this.#byKey.get(key) ?? [])];

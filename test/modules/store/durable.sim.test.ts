@@ -10,7 +10,7 @@ import { DurableWorld, EPOCH_MS, type Process, SIZES } from './durable-world.js'
 const put = (key: string, value: unknown = 1) =>
   ({ type: 'put', kind: 'register', key, field: '', value, ttlMs: 0 }) as const;
 const remove = (key: string) => ({ type: 'remove', kind: 'register', key, field: '' }) as const;
-const read = ({ table }: Replica, key: string) => table.shown('register', key, '');
+const read = ({ table }: Replica, key: string) => table.shown({ kind: 'register', key, field: '' });
 const entryBytes = ({ log }: DurableWorld) =>
   log.flatMap((item) => decodeItem(item).entries).reduce((sum, { bytes }) => sum + bytes, 0);
 
@@ -182,7 +182,7 @@ class Run extends DurableWorld {
         if (!allowed.some((one) => compareEntries(one, held) === 0 && one.value === held.value)) fail('came back');
       } else if (!entry.removed && allowed.every(this.#isLive)) fail('lost');
       const mustExist = kind !== 'register' && !this.#deletedFields.has(`${key} ${field}`);
-      if (mustExist && table.shown(kind, key, field) === undefined) fail('deleted by an overwrite');
+      if (mustExist && table.shown({ kind, key, field }) === undefined) fail('deleted by an overwrite');
     }
   }
 
@@ -250,7 +250,7 @@ seeded(5)(
     await world.pass(80_000);
     expect(live.length).toBeGreaterThan(0);
     for (const { table } of [await world.load(), leaf.replica, ...servers().map(({ replica }) => replica)])
-      expect(live.filter(({ kind, key, field }) => !table.shown(kind, key, field))).toEqual([]);
+      expect(live.filter(({ kind, key, field }) => !table.shown({ kind, key, field }))).toEqual([]);
   },
   NO_TIMEOUT,
 );
@@ -307,7 +307,7 @@ test.each([
   await world.pass(150);
   writer.kill();
   await world.pass(10_000);
-  expect(away.replica.table.shown(kind, 'key', field)).toBe(1);
+  expect(away.replica.table.shown({ kind, key: 'key', field })).toBe(1);
   away.cutUntilMs = world.nowMs + 100_000;
   await world.pass(3000);
   if (overwrites) server.write(put('key'));
@@ -318,7 +318,7 @@ test.each([
     server = world.start();
   }
   await world.pass(130_000);
-  const shown = [server, away].map(({ replica }) => replica.table.shown(kind, 'key', field));
+  const shown = [server, away].map(({ replica }) => replica.table.shown({ kind, key: 'key', field }));
   expect([...shown, server.replica.counters.cellsLate]).toEqual([undefined, undefined, undefined]);
   await world.pass(31 * server.replica.options.tombstoneMs);
   expect(server.replica.table.empty).toBe(0);

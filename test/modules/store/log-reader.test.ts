@@ -21,7 +21,7 @@ function read(...items: Partial<Item>[]) {
     const stored = { number: index + 1, id: `${index + 1}`, bytes: encodeItem({ entries: [], ...item }) };
     reader.take({ nowMs: 0, continues: index > 0, items: [stored], hasMore: index + 1 < items.length }, 0);
   }
-  return { value: replica.table.shown('map', 'map', 'a'), seen: replica.seen, ...reader };
+  return { value: replica.table.shown({ kind: 'map', key: 'map', field: 'a' }), seen: replica.seen, ...reader };
 }
 
 test('a compaction drops a value that it has collected', () => {

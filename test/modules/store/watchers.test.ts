@@ -1,16 +1,18 @@
 /** How a store finds the watchers of a change. */
 import { expect, test, vi } from 'vitest';
+import { ReadOnly } from '../../../src/base/read-only.js';
 import type { Change } from '../../../src/modules/store/machine.js';
 import { Watchers } from '../../../src/modules/store/watch.js';
 
 const change = { kind: 'register', key: 'ab', field: '', value: 1, local: true, bytes: 1 } as Change;
+const readOnly = new ReadOnly();
 
 test('watchers of keys and prefixes run in their order', () => {
   const watchers = new Watchers(() => {});
   const calls: number[] = [];
   const all = ['ab', { prefix: 'a' }, 'a', { prefix: 'b' }, 'ab', { prefix: '' }];
   for (const [at, what] of all.entries()) watchers.add(what, undefined, () => calls.push(at));
-  watchers.notify(change);
+  watchers.notify(change, readOnly);
   expect(calls).toEqual([0, 1, 4, 5]);
 });
 
@@ -21,7 +23,7 @@ test('stopping twice leaves a later watcher of the key', () => {
   stop();
   watchers.add('ab', undefined, () => calls++);
   stop();
-  watchers.notify(change);
+  watchers.notify(change, readOnly);
   expect(calls).toBe(1);
 });
 
@@ -30,7 +32,7 @@ test('a change does not look at other prefixes', () => {
   let calls = 0;
   for (let i = 0; i < 1000; i++) watchers.add({ prefix: `room/${i}/` }, undefined, () => calls++);
   const looks = [vi.spyOn(Map.prototype, 'get'), vi.spyOn(Set.prototype, 'has')];
-  watchers.notify({ ...change, key: 'room/77/name' });
+  watchers.notify({ ...change, key: 'room/77/name' }, readOnly);
   const counts = looks.map(({ mock }) => mock.calls.length);
   for (const look of looks) look.mockRestore();
   expect(calls).toBe(1);
@@ -48,6 +50,6 @@ test('stopping a prefix leaves others of its length', () => {
   add('ab');
   add('abc');
   stop();
-  watchers.notify(change);
+  watchers.notify(change, readOnly);
   expect(calls).toEqual(['a', 'ab']);
 });

@@ -444,7 +444,7 @@ export class World {
       high = (high ^ cell.hashHigh) >>> 0;
       bytes += cell.bytes;
       parts[cell.part] = ((parts[cell.part] as number) ^ cell.hashLow) >>> 0;
-      const isOver = cell.expiresAtMs > 0 && table.shown(cell.kind, cell.key, cell.field) === undefined;
+      const isOver = cell.expiresAtMs > 0 && table.shown(cell) === undefined;
       if (cell.value === undefined || isOver) empty++;
       if (![...table.field(cell.kind, cell.key, cell.field)].includes(cell)) throw new Error('an index is wrong');
     }
