@@ -6,10 +6,17 @@ import type { NativeEnv } from '../../wire/env.js';
 import { LoneFrames } from '../../wire/native/lone-frame.js';
 import type { Framer } from '../framing/framer.js';
 import type { Shell } from '../shell.js';
+import type { Pressure } from './pressure.js';
+
+/**
+ * A loop of awaited broadcasts gathers them this long for each member, as each may need a write. The tree holds a flood
+ * longer. Source: three members then wait as long as a direct message does.
+ */
+const GATHER_MS = 0.5;
 
 /** Does nothing if the transport has no short path. */
 export function openShortPath(shell: Shell): void {
-  const { transport } = shell.options;
+  const { clock, transport } = shell.options;
   if (!transport.hasShortPath) return;
   const core = shell.core as Core;
   const framer = shell.framer as Framer;
@@ -17,11 +24,23 @@ export function openShortPath(shell: Shell): void {
   shell.shortPath = new ShortPath(core, serves);
   framer.lone = new LoneFrames(framer.wire.env as NativeEnv);
 
-  // A loop of awaited sends runs in microtasks, and a connection writes in a tick. So the loop waits for that tick.
-  shell.flushOverdue = (to) => {
-    const row = core.delivery.isOverdue ? core.members.get(to) : undefined;
-    if (!row || !serves(row.address)) return undefined;
+  // A loop of awaited calls runs in microtasks, and a connection writes in a tick. So the loop waits for that tick.
+  const flush = () => {
     shell.input({ type: 'turn-over' });
     return new Promise<void>(nextTick);
+  };
+
+  shell.flushOverdue = (to) => {
+    const row = core.delivery.isOverdue ? core.members.get(to) : undefined;
+    return row && serves(row.address) ? flush() : undefined;
+  };
+
+  let sinceMs = 0;
+  (shell.pressure as Pressure).flushOverdue = () => {
+    const nowMs = clock.now();
+    const { isPushed } = core.tree;
+    if (!isPushed && nowMs - sinceMs < GATHER_MS * core.members.size) return undefined;
+    sinceMs = nowMs;
+    return isPushed ? undefined : flush();
   };
 }

@@ -359,7 +359,10 @@ test('a burst shares packets, from its second message on', async () => {
   expect(got).toEqual([]);
 });
 
-test('a loop of awaited sends writes before it yields', async () => {
+test.each([
+  ['send', 0.25],
+  ['broadcast', 0.16],
+])('a loop of awaited %ss writes before it yields', async (call, workMs) => {
   let nowMs = 0;
   const frameTimes: number[] = [];
   const { a, b, got } = await pair(
@@ -376,7 +379,7 @@ test('a loop of awaited sends writes before it yields', async () => {
   );
   frameTimes.length = 0;
   // Shorter than the time after which a loop yields to the event loop.
-  for (let n = 0; n < 16; n++, nowMs += 0.25) await a.send(b.id, note, n);
+  for (let n = 0; n < 16; n++, nowMs += workMs) await (call === 'send' ? a.send(b.id, note, n) : a.broadcast(note, n));
   expect(frameTimes.length).toBeGreaterThanOrEqual(2);
   expect(frameTimes.length).toBeLessThanOrEqual(3);
   await vi.waitFor(() => expect(got).toHaveLength(16));
