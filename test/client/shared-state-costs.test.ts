@@ -1,9 +1,11 @@
 /** What a further browser or a further handler of shared state costs, and that it gets the right entries. */
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Subscription } from '../../src/client/index.js';
 import { msgpack } from '../../src/codec/msgpack.js';
+import { LoadedView } from '../../src/gateway/clients/loaded-view.js';
 import { type Round, StatePieces } from '../../src/gateway/clients/state-pieces.js';
 import { createStore } from '../../src/modules/store/store.js';
+import { loadedWorld } from './loaded-world.js';
 import { clientWorld, range } from './world.js';
 
 function follow(room: Subscription) {
@@ -41,7 +43,7 @@ async function board(keys: number) {
     await w.wait(room.unsubscribe());
     return encoded;
   }
-  return { w, map, other, load };
+  return { w, map, other, load, encoded: () => encoded };
 }
 
 test('a map is encoded once for many browsers', async () => {
@@ -49,6 +51,30 @@ test('a map is encoded once for many browsers', async () => {
   expect([await load(), await load('ben'), await load('cy')]).toEqual([300, 0, 0]);
   await w.h.clock.advance(12_000);
   expect(await load()).toBe(300);
+});
+
+test('browsers that resume together share one encoding', async () => {
+  const { w, map, encoded } = await board(300);
+  const clients = range(5).map((at) => w.client(`user ${at}`));
+  const tabs = await w.wait(Promise.all(clients.map((client) => client.subscribe('room').then(follow))));
+  await w.h.clock.advance(12_000);
+  const before = encoded();
+  for (const { route } of clients) route.socket.terminate();
+  await w.h.clock.advance(3000);
+  expect(encoded() - before).toBe(300);
+  await w.wait(map.delete('key 1000'));
+  await w.h.clock.advance(100);
+  for (const seen of tabs) expect(seen.slice(1).map(([, keys]) => keys)).toEqual([['key 1000']]);
+});
+
+test('loaded rows are listed once until one changes', async () => {
+  const w = await loadedWorld(1);
+  const list = vi.spyOn(LoadedView.prototype, 'list');
+  onTestFinished(() => list.mockRestore());
+  for (const user of ['ada', 'ben', 'cy']) await w.open(user);
+  w.db.rows = new Map([['b', { title: 'two' }]]);
+  expect((await w.open('dan')).rows).toEqual({ b: { title: 'two' } });
+  expect(new Set(list.mock.results.map(({ value }) => value.entries)).size).toBe(2);
 });
 
 test('after a write only its piece is encoded again', async () => {
@@ -94,6 +120,30 @@ test('the kept pieces have a limit of 16 MiB', () => {
   const rounds = range(20).map((at): Round => ({ entries: [['a', at]], isWhole: true, sharedAs: `${at}` }));
   for (const round of rounds) pieces.keep(round, { entries: round.entries, isFirst: true, isLast: true, frame });
   expect(rounds.filter((round) => pieces.find(round, 0)).length).toBe(16);
+});
+
+test('kept values take half of that, until they expire', () => {
+  const pieces = new StatePieces();
+  const encode = vi.fn(() => new Uint8Array(1_000_000));
+  for (const at of [...range(10), ...range(10)]) pieces.encodingOf(at, encode);
+  expect(encode).toHaveBeenCalledTimes(12);
+  for (const nowMs of [0, 10_000]) pieces.tick(nowMs);
+  pieces.encodingOf(0, encode);
+  expect(encode).toHaveBeenCalledTimes(13);
+});
+
+test('a resume sees a value that has changed in place', async () => {
+  const value = { count: 1 };
+  const w = await clientWorld(1, { sharedState: () => fixed({ value }) });
+  const client = w.client('ada');
+  const seen = await w.wait(client.subscribe('room').then(follow));
+  for (const count of [1, 2]) {
+    await w.h.clock.advance(100);
+    value.count = count;
+    client.route.socket.terminate();
+    await w.h.clock.advance(3000);
+  }
+  expect(seen.at(-1)).toEqual([{ value: { count: 2 } }, ['value']]);
 });
 
 test('a second handler gets all entries without a download', async () => {

@@ -8,6 +8,7 @@ import { isSameBytes } from '../../subscriptions/port.js';
 import { decodeValue, encodeValue } from '../../wire/env.js';
 import type { StateLoader } from './options.js';
 import type { StateMemory } from './state-memory.js';
+import type { Round } from './state-pieces.js';
 import { Encoded, encodeEntry, KEYS_MAX, Unsendable } from './state-view.js';
 
 /** The keys and values of one channel, as browsers get them. Source: guess; 50,000 rows of 600 bytes. */
@@ -44,6 +45,7 @@ export class LoadedRows {
   readCount = 0;
   /** The key of the account that pays for the memory, if only one user follows the channel. */
   payer: unknown;
+  #entries: Round['entries'] | undefined;
   readonly #freeSlots: number[] = [];
   #bytes = 0;
   #memoryBytes = 0;
@@ -53,6 +55,15 @@ export class LoadedRows {
     private readonly loader: StateLoader,
     private readonly changed: RowChanged,
   ) {}
+
+  /** What a browser gets without a filter. It is the same list until a row changes. */
+  get entries(): Round['entries'] {
+    if (this.#entries) return this.#entries;
+    const entries: [string, Encoded][] = [];
+    for (const [key, { sent }] of this.all) if (sent) entries.push([key, sent]);
+    this.#entries = entries;
+    return entries;
+  }
 
   /** Takes all entries. @throws for a malformed result, and above a limit. Nothing has changed then. */
   replace(entries: Iterable<readonly [string, unknown]>): void {
@@ -95,6 +106,7 @@ export class LoadedRows {
     for (const [key, row] of changes) {
       const old = all.get(key);
       this.#bytes += bytesOf(key, row) - bytesOf(key, old);
+      this.#entries = undefined;
       this.invalid.delete(key);
       if (row) {
         // Without a free slot, the rows have exactly the numbers below their count.

@@ -12,7 +12,7 @@ export class LoadedView implements StateView {
   readonly #copy: LoadedState;
   readonly #filter: StateLoader['filter'];
   #caughtUp: Promise<void> | undefined;
-  /** One bit for the slot of each row that it has listed or reported. Absent until the first list. */
+  /** One bit for the slot of each row that it has listed or reported, if there is a filter. Absent until the first list. */
   #shown: number[] | undefined;
 
   constructor(
@@ -45,17 +45,18 @@ export class LoadedView implements StateView {
   }
 
   list(): Round {
-    const { all } = this.#copy.rows;
-    const entries: [string, unknown][] = [];
-    this.session.account.spend(all.size * LIST_DELIVERIES);
+    const { rows } = this.#copy;
+    this.session.account.spend(rows.all.size * LIST_DELIVERIES);
     this.#shown = [];
     this.#report();
-    for (const [key, row] of all) {
+    if (!this.#filter) return { entries: rows.entries, isWhole: true, sharedAs: this.subscriber.channel };
+    const entries: [string, unknown][] = [];
+    for (const [key, row] of rows.all) {
       if (!row.sent || !this.#passes(key, row)) continue;
       this.#mark(row.slot, true);
       entries.push([key, row.sent]);
     }
-    return { entries, isWhole: true, sharedAs: this.#filter ? undefined : this.subscriber.channel };
+    return { entries, isWhole: true };
   }
 
   gap(): void {
@@ -81,7 +82,7 @@ export class LoadedView implements StateView {
   #changed(key: string, row: Row | undefined, old: Row | undefined): void {
     if (!this.#shown) return;
     const sent = row?.sent && this.#passes(key, row) ? row.sent : undefined;
-    const wasShown = this.#mark(((row ?? old) as Row).slot, !!sent);
+    const wasShown = this.#filter ? this.#mark(((row ?? old) as Row).slot, !!sent) : !!old?.sent;
     if (sent !== (wasShown ? old?.sent : undefined)) this.reader.changed(key, sent, !wasShown);
   }
 

@@ -240,7 +240,7 @@ export class StateFeed implements StateReader {
       const start = at;
       let bytes = 0;
       for (; at < all.entries.length && bytes < PIECE_BYTES; at++) {
-        const entry = this.#encode(all, at);
+        const entry = this.#encode(all, at, all.sharedAs !== undefined);
         addToDigest(digest, entry.key, entry.value as Uint8Array, -1);
         bytes += bytesOf(entry);
       }
@@ -305,9 +305,13 @@ export class StateFeed implements StateReader {
     return piece;
   }
 
-  #encode({ entries }: Round, at: number): StateEntry {
+  /** @param isShared - the value cannot change in place, and other browsers' digests need it too. */
+  #encode({ entries }: Round, at: number, isShared = false): StateEntry {
     const [key, value] = entries[at] as [string, unknown];
-    return { key, value: value instanceof Encoded ? value.bytes : encodeEntry(this.session.clients.shell, key, value) };
+    if (value instanceof Encoded) return { key, value: value.bytes };
+    const { shell, statePieces } = this.session.clients;
+    const encode = () => encodeEntry(shell, key, value);
+    return { key, value: isShared ? statePieces.encodingOf(value, encode) : encode() };
   }
 }
 

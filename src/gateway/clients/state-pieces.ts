@@ -3,6 +3,7 @@
  * listed for its own user, and a piece is used only in place of the very same keys and values. So a write needs no invalidation, and
  * nobody gets an entry that is not in their own list.
  */
+import { BUFFER_BYTES } from '../../base/memory-costs.js';
 import type { Frame } from '../limits/shared-frames.js';
 
 /** The memory of all pieces. Further ones are not kept. Source: guess; a map of 50,000 entries of 100 bytes. */
@@ -37,6 +38,7 @@ export interface Piece {
 export class StatePieces {
   /** By the name of the map, and then by the first key. */
   readonly #maps = new Map<string | undefined, Map<string, Piece>>();
+  readonly #values = new Map<unknown, Uint8Array>();
   #bytes = 0;
   #clearAtMs: number | undefined;
 
@@ -44,9 +46,9 @@ export class StatePieces {
   find({ entries, sharedAs }: Round, start: number): Piece | undefined {
     const piece = this.#maps.get(sharedAs)?.get(entries[start]?.[0] as string);
     if (piece?.isFirst !== (start === 0) || piece.isLast !== (start + piece.entries.length === entries.length)) return;
-    const isSame = piece.entries.every(([key, value], at) => {
+    const isSame = piece.entries.every((kept, at) => {
       const entry = entries[start + at];
-      return entry?.[0] === key && Object.is(entry[1], value);
+      return entry === kept || (entry?.[0] === kept[0] && Object.is(entry[1], kept[1]));
     });
     return isSame ? piece : undefined;
   }
@@ -62,6 +64,20 @@ export class StatePieces {
     this.#maps.set(sharedAs, pieces.set(first[0], piece));
   }
 
+  /** The bytes of a store's value. Each browser's digest has its own seeds, so only the encoding can be shared. */
+  encodingOf(value: unknown, encode: () => Uint8Array | undefined): Uint8Array | undefined {
+    const known = this.#values.get(value);
+    if (known) return known;
+    const encoded = encode();
+    const bytes = this.#bytes + BUFFER_BYTES + (encoded?.length ?? 0);
+    // Half of the memory stays for pieces.
+    if (!encoded || bytes > BYTES_MAX / 2) return encoded;
+    this.#bytes = bytes;
+    // The codec's result may be a view of a larger buffer.
+    this.#values.set(value, new Uint8Array(encoded));
+    return encoded;
+  }
+
   tick(nowMs: number): void {
     if (this.#bytes === 0) return;
     this.#clearAtMs ??= nowMs + KEEP_MS;
@@ -70,6 +86,7 @@ export class StatePieces {
 
   clear(): void {
     this.#maps.clear();
+    this.#values.clear();
     this.#bytes = 0;
     this.#clearAtMs = undefined;
   }
