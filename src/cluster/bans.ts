@@ -65,8 +65,8 @@ export class Bans<Ban extends object> {
   /** Sends a ban that this member has applied. @throws GossipError `ERR_UNREACHABLE` */
   async send(ban: Ban): Promise<void> {
     const { cluster, kind } = this;
-    const { firstJoin, core, options, status } = cluster.shell;
-    if (firstJoin?.isRunning) await firstJoin.defer(null, () => {});
+    const { server, core, options, status } = cluster.shell;
+    if (server?.firstJoin.isRunning) await server.firstJoin.defer(null, () => {});
     const number = this.#count++;
     if (this.#log.push({ ban, atMs: options.clock.now() }) > BANS_MAX) this.#log.shift();
     if (status.connection === 'connecting')

@@ -23,7 +23,7 @@ interface Owner {
   readonly core: Machine & { readonly seeds?: { readonly isFirstJoin: boolean; readonly hasMet: boolean } };
   readonly logger: Logger;
   readonly status: { readonly connection: string };
-  readonly seedCheck: { readonly refusal: string | undefined } | undefined;
+  readonly server: { readonly seedCheck: { readonly refusal: string | undefined } } | undefined;
   readonly closing: AbortSignal;
   broadcast(input: Broadcast): Promise<void>;
   encode(data: unknown): Uint8Array;
@@ -171,7 +171,7 @@ export class FirstJoin {
 
   /** Why a seed refuses this member, if it has never met another. */
   get #refusal(): string | undefined {
-    return this.owner.core.seeds?.hasMet ? undefined : this.owner.seedCheck?.refusal;
+    return this.owner.core.seeds?.hasMet ? undefined : this.owner.server?.seedCheck.refusal;
   }
 
   /** Settles after a leave. It rejects, for one caller, if calls have reached nobody because a seed refuses this member. */

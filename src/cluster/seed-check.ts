@@ -7,7 +7,8 @@ import { isolate } from '../base/async-context.js';
 import type { HealthReasons } from '../base/health-reason.js';
 import type { Core } from '../protocol/member.js';
 import { type Hello, type Refusal, SeedProbe } from './seed-probe.js';
-import type { Extension, SeedVerdict, Shell } from './shell.js';
+import type { Extension, Shell } from './shell.js';
+import type { SeedVerdict } from './shell-parts.js';
 import { isLoadingStores, isStarting } from './starting.js';
 
 /** How long another key keeps a member unready. The wait ends, so that a rollout can replace the key. Source: guess. */

@@ -37,12 +37,12 @@ const STORES_MAX = 1000;
 export function respondWithoutStore(shell: Shell, comparison: unknown, from: Member): object | null {
   // A gateway replaces the `l` of a leaf that may only read with `ro`.
   const { n, l, ro, v } = Object(comparison);
-  shell.storesElsewhere ??= new Set();
-  const names = shell.storesElsewhere;
+  shell.notes.storesElsewhere ??= new Set();
+  const names = shell.notes.storesElsewhere;
   if (!from.via && !v && typeof n === 'string') names.add(n);
   if (names.size > STORES_MAX) names.delete(names.values().next().value as string);
   if (from.via && l && names.has(n)) return { o: 'elsewhere' };
-  const mayOpen = shell.options.keepsStores && (isStarting(shell) || shell.openingStores);
+  const mayOpen = shell.options.keepsStores && (isStarting(shell) || shell.notes.openingStores);
   return from.via && (l ?? ro) && mayOpen && !shell.options.transport.gateways ? {} : null;
 }
 

@@ -17,11 +17,11 @@ test('fitsResponse counts a response that took the short path', async () => {
   const fits: boolean[] = [];
   host.onEncodedRequest(echo.type, ({ reply }) =>
     queueMicrotask(() => {
-      const before = b.shell.shortPath?.sent;
+      const before = b.shell.server?.shortPath?.sent;
       reply('ok', host.encode(1));
       // A response of this size fits only into an empty queue.
       const bytes = b.shell.options.limits.sendQueueBytesMax;
-      if (b.shell.shortPath?.sent !== before) fits.push(host.fitsResponse(a.id, echo.type, bytes));
+      if (b.shell.server?.shortPath?.sent !== before) fits.push(host.fitsResponse(a.id, echo.type, bytes));
     }),
   );
   // A new stream, or a timer that is due, prevents the short path.

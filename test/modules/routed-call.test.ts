@@ -31,7 +31,7 @@ test.each([
   for (const _ of range(10))
     await expect(h.within(call(), 0)).rejects.toMatchObject({ code: 'ERR_UNKNOWN_MEMBER', temporary: true, message });
   expect(api.callStats()).toEqual([{ request: 'work', calls: 10, failures: { ERR_UNKNOWN_MEMBER: 10 } }]);
-  expect(api.shell.calls?.counter.missing(h.clock.now())).toMatchObject([{ kind, tag: 'wroker' }]);
+  expect(api.shell.server?.calls.counter.missing(h.clock.now())).toMatchObject([{ kind, tag: 'wroker' }]);
 });
 
 test.each(KINDS)("a %s's errors name the member, once", async (kind) => {
@@ -106,7 +106,7 @@ test('calls that are aborted while they find no member are reported', async () =
   stop.abort();
   await h.within(calls, 0);
   expect(api.callStats()).toEqual([{ request: 'work', calls: 10, failures: { ERR_ABORTED: 10 } }]);
-  expect(api.shell.calls?.counter.missing(h.clock.now())).toMatchObject([
+  expect(api.shell.server?.calls.counter.missing(h.clock.now())).toMatchObject([
     { tag: 'wroker', code: 'ERR_UNKNOWN_MEMBER' },
   ]);
 });
@@ -123,7 +123,7 @@ test("aborted calls that wait for an owner's handler are reported", async () => 
     await h.clock.advance(1000);
     stop.abort();
     await h.within(calls, 0);
-    return api.shell.calls?.counter.missing(h.clock.now());
+    return api.shell.server?.calls.counter.missing(h.clock.now());
   };
   expect(await abortTen()).toMatchObject([{ kind: 'ring', tag: 'worker', code: 'ERR_NO_HANDLER' }]);
   expect(api.callStats()).toEqual([{ request: 'work', calls: 10, failures: { ERR_ABORTED: 10 } }]);

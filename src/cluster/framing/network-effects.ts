@@ -87,7 +87,7 @@ export function networkOf(shell: Shell): Extension {
     return unlessFrozen(clock, confirmed, timeoutMs);
   };
   const flush = () => {
-    shell.shortPath?.catchUp();
+    shell.server?.shortPath?.catchUp();
     const drained = core.delivery.hasWork() ? shell.call((ref) => ({ type: 'drain', ref })) : undefined;
     const handedOff = handOff();
     // The application may broadcast again while the streams drain.
@@ -104,7 +104,7 @@ export function networkOf(shell: Shell): Extension {
   framer.isAlive = (address) => core.members.atAddress(address).some(({ state }) => state === 'alive');
   const stats = () => {
     const { size: keys = 0, sealed: packetsSealed = 0 } = options.cipher?.keyring ?? {};
-    return { broadcastsUnsentBytes: shell.pressure?.bytes ?? 0, keys, packetsSealed };
+    return { broadcastsUnsentBytes: shell.server?.pressure.bytes ?? 0, keys, packetsSealed };
   };
   return { perform, awaitMissing, flush, stats };
 }

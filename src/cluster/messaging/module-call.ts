@@ -38,12 +38,12 @@ export class ModuleCall<A> implements TakenData {
   }
 
   succeeded(): void {
-    this.cluster.shell.calls?.counter.succeeded(this.subject, this.target);
+    this.cluster.shell.server?.calls.counter.succeeded(this.subject, this.target);
   }
 
   /** @param reason - the failure that the call was waiting out when `error` ended it. */
   failed(error: unknown, reason?: unknown): void {
-    this.cluster.shell.calls?.counter.failed(this.subject, error, this.target, reason);
+    this.cluster.shell.server?.calls.counter.failed(this.subject, error, this.target, reason);
   }
 
   /** The error for the application: it names the request, the role or ring, and the member that caused it. */
@@ -51,6 +51,6 @@ export class ModuleCall<A> implements TakenData {
     const { shell } = this.cluster;
     const to = typeof member === 'string' ? (shell.member(member) ?? { id: member }) : member;
     // A leaf's errors do not name servers.
-    return nameCall(error, this.subject, shell.calls && to, this.target);
+    return nameCall(error, this.subject, shell.server?.calls && to, this.target);
   }
 }

@@ -59,7 +59,7 @@ interface ResponderOwner {
   readonly self: Member;
   readonly outgoing: Outgoing;
   /** Absent at a leaf. */
-  readonly calls: { readonly cancellations: Cancellations } | undefined;
+  readonly server: { readonly calls: { readonly cancellations: Cancellations } } | undefined;
   input(input: Input): void;
   encode(data: unknown): Uint8Array;
   failed(error: unknown, type: TypeKey): void;
@@ -302,7 +302,7 @@ export class Responder {
     const { owner, options } = this;
     deadline.hasStarted = true;
     const start = () => entry.handler(new LazyRequest(data, from, deadline));
-    const handle = (entry.cancellable && owner.calls?.cancellations.wrap(exchange, deadline, start)) || start;
+    const handle = (entry.cancellable && owner.server?.calls.cancellations.wrap(exchange, deadline, start)) || start;
     if (!deadline.isOfApplication) return handle();
     const check = (result: unknown) => {
       try {

@@ -44,7 +44,7 @@ export class HeldReaders {
       const streams = reader.channels?.streams;
       if (!streams?.needsGateway(this.#others)) continue;
       // A leaf's ring requests look like its others, and must not run at a former owner.
-      if (shell.isRingOwner && reader.channels?.isOfLeaf) continue;
+      if (shell.notes.isRingOwner && reader.channels?.isOfLeaf) continue;
       this.#held.set(reader, streams);
       streams.staysFor = (cause) => {
         if (cause === 'request' && !(this.#others.canOpen && clock.now() > lastRequestMs)) return true;

@@ -40,9 +40,9 @@ function bytesOf(value: unknown): number {
 }
 
 /** Failing requests come first, so that they are the last to be left out. */
-function totalsOf({ calls, options }: Shell): CallReport[] {
-  if (!calls) return [];
-  const { counter } = calls;
+function totalsOf({ server, options }: Shell): CallReport[] {
+  if (!server) return [];
+  const { counter } = server.calls;
   const nowMs = options.clock.now();
   const failing = new Set([...counter.unserved(nowMs), ...counter.failing(nowMs).map(({ request }) => request)]);
   const rows = counter.list().map((row) => ({ ...row, isFailing: failing.has(row.request) }));
@@ -57,9 +57,10 @@ function avoidedOf(host: ModuleHost): AvoidedMember[] {
   return groupBy(all, ({ member, tag = '' }) => `${member} ${tag}`).map(([one]) => one);
 }
 
-function faultsOf({ calls, core, options }: Shell, avoided: AvoidedMember[], take: Take): CallFaults | undefined {
+function faultsOf({ server, core, options }: Shell, avoided: AvoidedMember[], take: Take): CallFaults | undefined {
   const nowMs = options.clock.now();
-  const [missing, failing] = [calls?.counter.missing(nowMs) ?? [], calls?.counter.failing(nowMs) ?? []];
+  const counter = server?.calls.counter;
+  const [missing, failing] = [counter?.missing(nowMs) ?? [], counter?.failing(nowMs) ?? []];
   if (missing.length + failing.length + avoided.length === 0) return undefined;
   const short = (text: string) => shorten(text, NAME_CHARS_MAX);
   const first = <T>(list: readonly T[], shortened: (entry: T) => T) => take(list.slice(0, LISTED_MAX).map(shortened));

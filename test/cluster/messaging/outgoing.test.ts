@@ -159,7 +159,7 @@ test('calls that wait for a server’s first join are pruned', async () => {
   seed.on(bare.note, ({ data }) => heard.push(data));
   seed.handle(bare.call, ({ data }) => heard.push(data));
   const member = await h.member({ join: seed.address });
-  expect(member.shell.firstJoin?.isRunning).toBe(true);
+  expect(member.shell.server?.firstJoin.isRunning).toBe(true);
   const data = { ...ROW, save() {} };
   const workers = createGroup(member, { tag: 'worker', where: {} });
   const calls = Promise.all([

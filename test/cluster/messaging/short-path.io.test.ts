@@ -21,7 +21,7 @@ const echo = defineRequest<number, number>('echo');
 const KEY = new Uint8Array(32);
 
 const sockets = (options?: Partial<SocketTransportOptions>) => socketTransport({ bind: '127.0.0.1:0', ...options });
-const pathOf = ({ shell }: Cluster) => shell.shortPath as ShortPath;
+const pathOf = ({ shell }: Cluster) => shell.server?.shortPath as ShortPath;
 
 /** Two members whose streams are established. */
 async function pair(transport: () => Transport = sockets, options: Partial<ClusterOptions> = {}) {

@@ -299,7 +299,7 @@ test('a connecting member waits for the others’ data', async () => {
 
 test('becomes ready when left alone before syncing', async () => {
   const [h, m0, m1] = await pair();
-  m0.shell.endStoreless?.();
+  m0.shell.notes.endStoreless?.();
   m0.handle(QUERIES.compare, () => new Promise(() => {}));
   let ready = false;
   storeOn(h, m1).then(() => {

@@ -47,7 +47,7 @@ test("delivers a Go peer's application and election messages only", async () => 
 test('refuses Go module requests, even if our module shares the type', async () => {
   const { members, go } = await mixed();
   const asked: unknown[] = [];
-  members[0].shell.endStoreless?.();
+  members[0].shell.notes.endStoreless?.();
   for (const type of [97, 105]) {
     members[0].handle({ ...defineRequest(200), type }, ({ data }) => asked.push(data));
   }

@@ -227,7 +227,7 @@ export class Application {
   /** How many messages, requests and responses all servers have sent and received on the short path. */
   get shortPath(): { sent: number; received: number } {
     const sum = (name: 'sent' | 'received') =>
-      this.servers.reduce((total, { cluster }) => total + (cluster?.shell.shortPath?.[name] ?? 0), 0);
+      this.servers.reduce((total, { cluster }) => total + (cluster?.shell.server?.shortPath?.[name] ?? 0), 0);
     return { sent: sum('sent'), received: sum('received') };
   }
 

@@ -39,7 +39,7 @@ async function play<T>(program: (scene: Scene) => Promise<T>, options?: Partial<
       const { cluster } = from;
       await cluster.request(to.cluster.id, wait, 1);
       await sleep(300);
-      const sent = () => cluster.shell.shortPath?.sent ?? 0;
+      const sent = () => cluster.shell.server?.shortPath?.sent ?? 0;
       const before = sent();
       const result = await program({ from, to, cluster, got });
       outcome = { result, short: sent() - before };
