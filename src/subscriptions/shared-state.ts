@@ -36,6 +36,8 @@ export function addToDigest(digest: Int32Array, key: string, value: Uint8Array, 
 export class SharedState {
   /** Why the gateway cannot keep the entries current. */
   error: GossipError | undefined;
+  /** Whether a whole round has arrived since the first handler was added. A further one then needs no download. */
+  isComplete = false;
   /** A new map after each change, so that handlers may keep it. */
   entries = new Map<string, unknown>();
   /** The same values as they arrived, to find out what differs at another gateway. */

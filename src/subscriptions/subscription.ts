@@ -1,10 +1,10 @@
 /**
- * A subscription as the application sees it, the same at servers, leaves and clients. It drops repeated
- * messages, validates data in order, keeps the presence list, and remembers where to resume.
+ * A subscription as the application sees it, the same at servers, leaves and clients. It remembers where to
+ * resume, and calls the handlers in order. `mailbox.ts` has what waits for them, `senders.ts` finds repeated messages,
+ * `presence.ts` has the users, and `shared-state.ts` the entries, which arrive in *rounds* of one or more *pieces*.
  */
 /// <reference lib="esnext.disposable" preserve="true" />
 
-import { isolate } from '../base/async-context.js';
 import type { Clock } from '../base/clock.js';
 import { within } from '../base/deadline.js';
 import { GossipError } from '../base/errors.js';
@@ -15,7 +15,9 @@ import { Subscribers } from '../base/subscribers.js';
 import { applySchema, checkEvent, checkType, type MessageType, type Schema } from '../messages/message.js';
 import { keyOf } from '../messages/message-types.js';
 import type { StateRound } from '../wire/client-packets.js';
-import { type ChannelMessage, isSamePresence, LINGER_MS, type Position, type PresenceChange } from './port.js';
+import { Mailbox, type QueuedEvent, type Received } from './mailbox.js';
+import type { Position, PresenceChange } from './port.js';
+import { Presence } from './presence.js';
 import { Senders } from './senders.js';
 import { SharedState } from './shared-state.js';
 
@@ -130,33 +132,15 @@ export interface SubscriptionOwner {
   unhandled?(type: string | number): void;
 }
 
-type Received = Omit<ChannelMessage, 'channel'>;
-type Queued =
-  | Received
-  | {
-      readonly event: keyof SubscriptionEvents;
-      readonly value?: unknown;
-      readonly onEmit?: (() => void) | undefined;
-    };
-
 interface Listener {
   readonly schema: Schema | undefined;
   readonly handler: (message: never) => unknown;
 }
 
-/** Memory of the messages that wait for handlers; beyond it there is a gap. Source: as for `cluster.on`. */
-const QUEUE_BYTES_MAX = 64 * 1024 * 1024;
-/** The same for those that wait for a subscription's first handler, which may never come. Source: guess. */
-const EARLY_BYTES_MAX = 256 * 1024;
-/** Memory of a queued message beside its payload. Source: estimate. */
-const ENTRY_BYTES = 256;
 /** An asynchronous schema holds up later messages for this long at most. Source: guess. */
 const SCHEMA_MS = 10_000;
 /** Late messages cause one gap in this time, so that a writer cannot make everybody reload with each. Source: guess. */
 const LATE_GAP_MS = 5000;
-
-const bytesOf = (item: Queued) => ('event' in item ? 0 : item.payload.length + ENTRY_BYTES);
-const absent = (key: string): PresenceChange => ({ key, user: '', state: undefined });
 
 const STATUS = Symbol();
 type Status = Pick<Subscription, 'receiving' | 'error'>;
@@ -176,42 +160,27 @@ export class SubscriptionState {
   /** Where to resume; `undefined` until the subscription is ready for the first time. */
   position: Position | undefined;
   readonly #owner: SubscriptionOwner;
-  #events: Subscribers | undefined;
-  #listeners: Map<string | number, Set<Listener>> | undefined;
-  #senders: Senders | undefined;
-  #present: Map<string, PresenceChange & { readonly value: unknown }> | undefined;
-  #users: Map<string, unknown[]> | undefined;
-  #shared: SharedState | undefined;
-  /** Whether a whole round has arrived for the handlers of `state`. A further handler then needs no download. */
-  #hasState = false;
-  /** Keys that were missing from the list after a reconnect. Their owners may be reconnecting too. */
-  #unconfirmed: Set<string> | undefined;
-  #cancelLinger: (() => void) | undefined;
-  /** Present for a while after a late message has caused a gap. */
-  #lateGap: { hasMore: boolean; cancel(): void } | undefined;
-  #queue: Queued[] = [];
-  /** The messages and gaps that wait for a snapshot. */
-  #held: Queued[] | undefined;
-  /** The messages and gaps that wait for the first handler; absent once there was one. */
-  #early: { items: Queued[]; bytes: number } | undefined = { items: [], bytes: 0 };
-  /** The part of the queue that is being emitted. */
-  #batch: Queued[] = [];
-  /** What was waiting at the latest `discard`. */
-  #discarded: WeakSet<Queued> | undefined;
+  readonly #mailbox = new Mailbox(() => this.#drain());
+  readonly #presence: Presence;
   /** A `presence` event was discarded, and is emitted after the resume. */
   #isPresenceDue = false;
-  #queuedBytes = 0;
-  #hasDrained = false;
-  /** True at first, so that nothing is emitted before the application has added its handlers. */
-  #isDraining = true;
-  #isEnded = false;
-  #isMuted = false;
+  /** Present once there was a handler of `state`. */
+  #shared: SharedState | undefined;
+  #senders: Senders | undefined;
+  /** Present for a while after a late message has caused a gap. */
+  #lateGap: { hasMore: boolean; cancel(): void } | undefined;
+  /** The handlers of events, present once there was any handler, and those of messages by their type. */
+  #events: Subscribers | undefined;
+  #listeners: Map<string | number, Set<Listener>> | undefined;
+  /** After `unsubscribe()`, only `closed` is emitted. After any other end, the mailbox is emptied first. */
+  #isUnsubscribed = false;
   #error: GossipError | undefined;
 
   constructor(name: string, owner: SubscriptionOwner) {
     this.#owner = owner;
+    this.#presence = new Presence(owner);
     const unsubscribe = async () => {
-      this.#isMuted = true;
+      this.#isUnsubscribed = true;
       if (this.#isEnded) return;
       this.ended();
       await owner.unsubscribe();
@@ -219,7 +188,7 @@ export class SubscriptionState {
     const subscription: Omit<Subscription, keyof Status> & { [STATUS](): Status } = {
       name,
       on: (what: MessageType<unknown> | string, handler: unknown) => this.#on(what, handler as Listener['handler']),
-      users: () => this.#listUsers(),
+      users: () => this.#presence.users(),
       publish: (message, data) => {
         checkType(message?.type, 0);
         if (this.#isEnded) {
@@ -240,25 +209,23 @@ export class SubscriptionState {
     this.subscription = Object.defineProperties(subscription, GETTERS) as typeof subscription & Status;
   }
 
+  get #isEnded(): boolean {
+    return this.#mailbox.isClosed;
+  }
+
   /** A hub has accepted the subscription, for the first time or after a reconnect. */
   ready(position: Position, presence: readonly PresenceChange[]): void {
-    const { clock } = this.#owner;
-    if (!this.position) clock.schedule(0, () => this.#drain());
+    if (!this.position) this.#owner.clock.schedule(0, () => this.#drain());
     this.position = position;
-    this.#cancelLinger?.();
-    const unconfirmed = this.#present && new Set(this.#present.keys());
-    this.#unconfirmed = unconfirmed;
-    this.presence(presence);
-    if (this.#isPresenceDue) this.#emit('presence');
+    this.#presence.ready(presence, (changes) => this.presence(changes));
+    if (this.#isPresenceDue) this.#mailbox.emit('presence');
     this.#isPresenceDue = false;
-    if (!unconfirmed?.size) return;
-    this.#cancelLinger = clock.schedule(LINGER_MS, () => this.presence(Array.from(unconfirmed, absent)));
   }
 
   /** Records why no messages arrive, or `undefined` when they do again. */
   setError(error: GossipError | undefined): void {
     if (this.#isEnded) return;
-    if (this.position && !error !== !this.#error) this.#push({ event: 'receiving', value: !error });
+    if (this.position && !error !== !this.#error) this.#mailbox.push({ event: 'receiving', value: !error });
     this.#error = error;
   }
 
@@ -267,45 +234,10 @@ export class SubscriptionState {
     if (this.position) this.position = { epoch, time: Math.max(time, this.position.time) };
   }
 
-  message(message: Received): void {
-    this.#senders ??= new Senders();
-    const verdict = this.#senders.accept(message.sender, message.seq, this.#owner.clock.now());
-    if (verdict === 'repeated') return;
-    if (verdict === 'late') this.#late();
-    else if (this.#queuedBytes > QUEUE_BYTES_MAX) this.gap();
-    else {
-      this.#queuedBytes += bytesOf(message);
-      this.#push(message);
-    }
-  }
-
-  presence(changes: readonly PresenceChange[]): void {
-    let isChanged = false;
-    for (const change of changes) {
-      const { key, user, state } = change;
-      this.#unconfirmed?.delete(key);
-      this.#present ??= new Map();
-      if (isSamePresence(this.#present.get(key), change)) continue;
-      isChanged = true;
-      this.#users = undefined;
-      try {
-        if (state) this.#present.set(key, { key, user, state, value: this.#owner.decode(state) });
-        else this.#present.delete(key);
-      } catch (error) {
-        this.#owner.failed(error, 'decoding a presence state');
-      }
-    }
-    if (isChanged) this.#emit('presence');
-  }
-
-  gap(): void {
-    this.#emit('gap');
-  }
-
   /** Keeps what has arrived so far from the handlers. A `gap` takes the place of messages and snapshots. */
   discard(): void {
-    this.#hasState = false;
-    this.#discarded = new WeakSet([this.#batch, this.#queue, this.#held ?? [], this.#early?.items ?? []].flat());
+    if (this.#shared) this.#shared.isComplete = false;
+    this.#mailbox.discard();
   }
 
   /** Forgets all that was meant for the previous user. */
@@ -316,88 +248,25 @@ export class SubscriptionState {
     this.gap();
   }
 
-  /** Empties `users()`. The handlers hear of it at once, even if a `presence` event was discarded. */
-  clearPresence(): void {
-    const isWaiting = (item: Queued) => 'event' in item && item.event === 'presence';
-    if (!this.#present?.size && !this.#isPresenceDue && ![...this.#batch, ...this.#queue].some(isWaiting)) return;
-    this.#present = this.#users = undefined;
-    this.#isPresenceDue = false;
-    this.#push({ event: 'presence' });
-  }
-
-  /** Takes a piece of shared state. Without one, it clears the state. */
-  sharedState(piece?: StateRound): void {
-    const last = this.#queue.at(-1) as { event?: string; value?: StateRound } | undefined;
-    this.#hasState = !!piece && (piece.isLast || this.#hasState);
-    // Each round copies the map, so a client that is behind would never catch up. Rounds that wait together become one.
-    if (piece?.isLast && !piece.isFirst && last?.event === 'state' && last.value)
-      last.value = { ...last.value, isLast: false };
-    if (piece || this.#shared?.entries.size || this.#isStateDue())
-      this.#push({ event: 'state', value: piece ?? { isFirst: true, isLast: true, entries: [] } });
-  }
-
-  /** There is none while a round waits, which would change the entries afterwards. */
-  digest(random: () => number): Uint8Array | undefined {
-    return this.#isStateDue() ? undefined : this.#shared?.digest(random);
-  }
-
-  #isStateDue(): boolean {
-    const isDue = (item: Queued) => 'event' in item && item.event === 'state' && !this.#discarded?.has(item);
-    return [...this.#batch, ...this.#queue].some(isDue);
-  }
-
-  /** Records why the shared state is not current, or `undefined` when it is again. */
-  setStale(error?: GossipError): void {
-    if (!this.#shared || this.#shared.error === error) return;
-    this.#shared.error = error;
-    this.#push({ event: 'stale', value: error });
-  }
-
-  hasHadHandler(type: string | number): boolean {
-    return !!this.#listeners?.has(type);
-  }
-
-  get wantsState(): boolean {
-    return !!this.#events?.has('state');
-  }
-
-  get wantsSnapshot(): boolean {
-    return !!this.#events?.has('snapshot');
-  }
-
-  get isHolding(): boolean {
-    return !!this.#held;
-  }
-
-  /** Holds messages and gaps until `release`. A gap among them then asks for another snapshot. */
-  hold(): void {
-    this.#held ??= [];
-  }
-
-  /**
-   * Emits the snapshot, if there is one, and then what was held.
-   * @param onEmit - called just before the snapshot's handlers, which may wait behind an asynchronous schema.
-   */
-  release(snapshot?: Uint8Array, onEmit?: () => void): void {
-    const held = this.#held ?? [];
-    this.#held = undefined;
-    try {
-      if (snapshot) this.#push({ event: 'snapshot', value: this.#owner.decode(snapshot), onEmit });
-    } catch (error) {
-      onEmit?.();
-      this.#owner.failed(error, 'decoding a snapshot');
-    }
-    for (const item of held) this.#push(item);
-  }
-
   ended(error?: GossipError): void {
-    this.#held = this.#early = undefined;
-    this.#cancelLinger?.();
+    this.#presence.close();
     this.#lateGap?.cancel();
-    this.#emit('closed', error);
     if (!this.#isEnded) this.#error = error;
     if (this.#shared) this.#shared.error = undefined;
-    this.#isEnded = true;
+    this.#mailbox.close(error);
+  }
+
+  // Messages and snapshots.
+
+  message(message: Received): void {
+    this.#senders ??= new Senders();
+    const verdict = this.#senders.accept(message.sender, message.seq, this.#owner.clock.now());
+    if (verdict === 'new') this.#mailbox.message(message);
+    else if (verdict === 'late') this.#late();
+  }
+
+  gap(): void {
+    this.#mailbox.emit('gap');
   }
 
   #late(): void {
@@ -413,6 +282,87 @@ export class SubscriptionState {
     }
   }
 
+  get isHolding(): boolean {
+    return this.#mailbox.isHolding;
+  }
+
+  /** Holds messages and gaps until `release`. A gap among them then asks for another snapshot. */
+  hold(): void {
+    this.#mailbox.hold();
+  }
+
+  /**
+   * Emits the snapshot, if there is one, and then what was held.
+   * @param onEmit - called just before the snapshot's handlers, which may wait behind an asynchronous schema.
+   */
+  release(snapshot?: Uint8Array, onEmit?: () => void): void {
+    const held = this.#mailbox.release();
+    try {
+      if (snapshot) this.#mailbox.push({ event: 'snapshot', value: this.#owner.decode(snapshot), onEmit });
+    } catch (error) {
+      onEmit?.();
+      this.#owner.failed(error, 'decoding a snapshot');
+    }
+    for (const item of held) this.#mailbox.push(item);
+  }
+
+  // Presence.
+
+  presence(changes: readonly PresenceChange[]): void {
+    if (this.#presence.apply(changes)) this.#mailbox.emit('presence');
+  }
+
+  /** Empties `users()`. The handlers hear of it at once, even if a `presence` event was discarded. */
+  clearPresence(): void {
+    if (!this.#presence.size && !this.#isPresenceDue && this.#mailbox.waiting('presence').length === 0) return;
+    this.#presence.clear();
+    this.#isPresenceDue = false;
+    this.#mailbox.push({ event: 'presence' });
+  }
+
+  // Shared state.
+
+  /** Takes a piece of shared state. Without one, it clears the state. */
+  sharedState(piece?: StateRound): void {
+    const shared = this.#shared;
+    const last = this.#mailbox.last('state');
+    if (shared) shared.isComplete = !!piece && (piece.isLast || shared.isComplete);
+    // Each round copies the map, so a client that is behind would never catch up. Rounds that wait together become one.
+    if (piece?.isLast && !piece.isFirst && last?.value) last.value = { ...last.value, isLast: false };
+    if (piece || shared?.entries.size || this.#isStateDue())
+      this.#mailbox.push({ event: 'state', value: piece ?? { isFirst: true, isLast: true, entries: [] } });
+  }
+
+  /** There is none while a round waits, which would change the entries afterwards. */
+  digest(random: () => number): Uint8Array | undefined {
+    return this.#isStateDue() ? undefined : this.#shared?.digest(random);
+  }
+
+  #isStateDue(): boolean {
+    return this.#mailbox.waiting('state').some((item) => !this.#mailbox.isDiscarded(item));
+  }
+
+  /** Records why the shared state is not current, or `undefined` when it is again. */
+  setStale(error?: GossipError): void {
+    if (!this.#shared || this.#shared.error === error) return;
+    this.#shared.error = error;
+    this.#mailbox.push({ event: 'stale', value: error });
+  }
+
+  // Adding handlers.
+
+  hasHadHandler(type: string | number): boolean {
+    return !!this.#listeners?.has(type);
+  }
+
+  get wantsState(): boolean {
+    return !!this.#events?.has('state');
+  }
+
+  get wantsSnapshot(): boolean {
+    return !!this.#events?.has('snapshot');
+  }
+
   #on(what: MessageType<unknown> | string, handler: Listener['handler']): () => void {
     checkKind('handler', handler, 'function');
     this.#events ??= new Subscribers(
@@ -420,46 +370,38 @@ export class SubscriptionState {
       this.#owner.handlers,
     );
     // A leaf adds handlers of `closed` by itself.
-    if (what !== 'closed') this.#releaseEarly();
-    if (typeof what === 'string') {
-      checkEvent(what, { gap: 1, presence: 1, receiving: 1, closed: 1, snapshot: 1, state: 1, stale: 1 });
-      if (what !== 'snapshot' && what !== 'state') return this.#events.add(what, handler);
-      this.#owner.refuse?.(what);
-      if (what === 'state') return this.#onState(this.#events, handler);
-      this.#wantSnapshot();
-      const remove = this.#events.add(what, handler);
-      return () => {
-        remove();
-        // Later, because the application may be replacing the handler.
-        queueMicrotask(() => {
-          if (!this.#held || this.wantsSnapshot) return;
-          this.#owner.abandonSnapshot?.();
-          this.release();
-        });
-      };
-    }
-    checkType(what?.type, 0);
-    const listener = { schema: what.schema, handler };
+    if (what !== 'closed') this.#mailbox.start();
+    if (typeof what !== 'string') return this.#onMessage(what, handler);
+    checkEvent(what, { gap: 1, presence: 1, receiving: 1, closed: 1, snapshot: 1, state: 1, stale: 1 });
+    if (what !== 'snapshot' && what !== 'state') return this.#events.add(what, handler);
+    this.#owner.refuse?.(what);
+    return what === 'state' ? this.#onState(this.#events, handler) : this.#onSnapshot(this.#events, handler);
+  }
+
+  #onMessage(message: MessageType<unknown>, handler: Listener['handler']): () => void {
+    checkType(message?.type, 0);
+    const listener = { schema: message.schema, handler };
     this.#listeners ??= new Map();
-    const listeners = this.#listeners.get(keyOf(what)) ?? new Set();
-    this.#listeners.set(keyOf(what), listeners.add(listener));
+    const listeners = this.#listeners.get(keyOf(message)) ?? new Set();
+    this.#listeners.set(keyOf(message), listeners.add(listener));
     return () => void listeners.delete(listener);
   }
 
-  #keepEarly(item: Queued): void {
-    const early = this.#early;
-    if (!early) return;
-    early.bytes += bytesOf(item) || ENTRY_BYTES;
-    if (early.bytes > EARLY_BYTES_MAX) early.items = [{ event: 'gap' }];
-    else early.items.push(item);
-  }
-
-  #releaseEarly(): void {
-    const items = this.#early?.items ?? [];
-    this.#early = undefined;
-    if (items.length === 0) return;
-    for (const item of items) this.#queuedBytes += bytesOf(item);
-    for (const item of [...items, ...this.#queue.splice(0)]) this.#push(item);
+  #onSnapshot(events: Subscribers, handler: Listener['handler']): () => void {
+    if (!this.#isEnded) {
+      this.#mailbox.holdIfNew();
+      this.#owner.loadSnapshot?.();
+    }
+    const remove = events.add('snapshot', handler);
+    return () => {
+      remove();
+      // Later, because the application may be replacing the handler.
+      queueMicrotask(() => {
+        if (!this.isHolding || this.wantsSnapshot) return;
+        this.#owner.abandonSnapshot?.();
+        this.release();
+      });
+    };
   }
 
   #onState(events: Subscribers, handler: (entries: never, changedKeys: string[]) => unknown): () => void {
@@ -474,97 +416,37 @@ export class SubscriptionState {
       return handler(shared.entries as never, changed);
     });
     if (isFirst) {
-      this.#hasState = false;
+      shared.isComplete = false;
       this.#owner.followState?.();
-    } else if (this.#hasState) this.#push({ event: 'state' });
+    } else if (shared.isComplete) this.#mailbox.push({ event: 'state' });
     return () => {
       remove();
       if (!this.wantsState) this.#owner.followState?.();
     };
   }
 
-  #wantSnapshot(): void {
-    if (this.#isEnded) return;
-    if (!this.#hasDrained) {
-      this.hold();
-      for (const item of this.#queue.splice(0)) this.#push(item);
-    }
-    this.#owner.loadSnapshot?.();
-  }
+  // Calling handlers.
 
-  #listUsers(): Map<string, unknown[]> {
-    if (this.#users) return this.#users;
-    const users = new Map<string, unknown[]>();
-    for (const { user, value } of this.#present?.values() ?? []) {
-      const states = users.get(user);
-      if (states) states.push(value);
-      else users.set(user, [value]);
-    }
-    this.#users = users;
-    return users;
-  }
-
-  #emit(event: keyof SubscriptionEvents, value?: unknown): void {
-    const last = ((event === 'gap' && this.#held) || this.#queue).at(-1);
-    if (!last || !('event' in last) || last.event !== event) this.#push({ event, value });
-  }
-
-  #push(item: Queued): void {
-    if (this.#isEnded) return;
-    if (this.#held && (!('event' in item) || item.event === 'gap')) {
-      this.#held.push(item);
-      return;
-    }
-    this.#queue.push(item);
-    if (this.#isDraining) return;
-    this.#isDraining = true;
-    // Later, so that no handler runs inside a state machine.
-    void isolate(() => Promise.resolve().then(() => this.#drain()));
-  }
-
+  /** It awaits only asynchronous schemas. Any other `await` would let a response overtake the shared state that follows. */
   async #drain(): Promise<void> {
-    this.#hasDrained = true;
-    while (this.#queue.length > 0) {
+    for (let batch = this.#mailbox.take(); batch; batch = this.#mailbox.take()) {
       // Messages may wait for an asynchronous schema.
       const running = this.#owner.handlers?.current;
       if (running) running.count++;
-      this.#batch = this.#queue;
-      this.#queue = [];
-      for (const item of this.#batch) {
-        if (!('event' in item) || item.event === 'gap') this.#keepEarly(item);
+      for (const item of batch) {
+        this.#mailbox.taken(item);
         if ('event' in item) {
-          item.onEmit?.();
-          const isDiscarded = this.#discarded?.has(item);
-          if (isDiscarded && item.event === 'snapshot') this.gap();
-          else if (isDiscarded && item.event === 'presence' && this.#error) this.#isPresenceDue = true;
-          else if (item.event === 'state') {
-            if (!isDiscarded && !this.#isMuted) this.#applyState(item.value as StateRound | undefined);
-          } else if (!this.#isMuted || item.event === 'closed') this.#events?.call(item.event, item.value);
-          if (item.event === 'gap' && this.wantsSnapshot) this.#owner.loadSnapshot?.();
+          this.#emitEvent(item);
           continue;
         }
-        const { type, payload, sender, seq, user } = item;
-        this.#queuedBytes -= bytesOf(item);
-        if (!this.#events) this.#owner.unhandled?.(type);
-        const listeners = this.#listeners?.get(type) ?? new Set();
-        for (const [index, listener] of [...listeners].entries()) {
+        if (!this.#events) this.#owner.unhandled?.(item.type);
+        for (const [index, listener] of [...(this.#listeners?.get(item.type) ?? [])].entries()) {
           try {
-            const decoded = this.#owner.decode(payload);
-            let data = listener.schema ? applySchema(listener.schema, decoded) : decoded;
-            // Any other `await` would let a response overtake the shared state that follows.
-            if (isThenable(data)) data = await this.#inTime(data);
-            const message = {
-              channel: this.subscription.name,
-              id: `${sender}:${seq}`,
-              data,
-              from: { id: sender, user },
-            };
-            const { handler } = listener;
-            if (this.#discarded?.has(item)) this.gap();
-            else if (!this.#isMuted && listeners.has(listener))
-              this.#events?.run(type, this.#owner.traced?.(handler, item) ?? handler, message, index);
+            const decoded = this.#owner.decode(item.payload);
+            const data = listener.schema ? applySchema(listener.schema, decoded) : decoded;
+            this.#emitMessage(item, isThenable(data) ? await this.#inTime(data) : data, listener, index);
           } catch (error) {
-            this.#owner.failed(error, `reading a message of type ${type}`);
+            this.#owner.failed(error, `reading a message of type ${item.type}`);
             // A schema that times out has not found the message invalid.
             if ((error as GossipError)?.code === 'ERR_TIMEOUT') this.gap();
           }
@@ -572,12 +454,32 @@ export class SubscriptionState {
       }
       running?.ended();
     }
-    this.#batch = [];
-    this.#isDraining = false;
+  }
+
+  #emitMessage(item: Received, data: unknown, listener: Listener, index: number): void {
+    const { type, sender, seq, user } = item;
+    const { handler } = listener;
+    const message = { channel: this.subscription.name, id: `${sender}:${seq}`, data, from: { id: sender, user } };
+    if (this.#mailbox.isDiscarded(item)) this.gap();
+    else if (!this.#isUnsubscribed && this.#listeners?.get(type)?.has(listener))
+      this.#events?.run(type, this.#owner.traced?.(handler, item) ?? handler, message, index);
+  }
+
+  #emitEvent(item: QueuedEvent): void {
+    const { event, value } = item;
+    item.onEmit?.();
+    // Three events carry data, which may be the previous user's.
+    const isDiscarded = this.#mailbox.isDiscarded(item);
+    if (isDiscarded && event === 'snapshot') this.gap();
+    else if (isDiscarded && event === 'presence' && this.#error) this.#isPresenceDue = true;
+    else if (event === 'state') {
+      if (!isDiscarded && !this.#isUnsubscribed) this.#emitState(value as StateRound | undefined);
+    } else if (!this.#isUnsubscribed || event === 'closed') this.#events?.call(event, value);
+    if (event === 'gap' && this.wantsSnapshot) this.#owner.loadSnapshot?.();
   }
 
   /** Without a piece, only new handlers are called. */
-  #applyState(piece: StateRound | undefined): void {
+  #emitState(piece: StateRound | undefined): void {
     const decode = (bytes: Uint8Array) => {
       try {
         return this.#owner.decode(bytes);
