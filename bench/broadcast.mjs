@@ -35,7 +35,7 @@ function play(kinds, { members, warm, turns, seconds }, settleMs) {
     kinds.map((kind) => [kind, members]),
     async (clusters) => {
       // Only JavaScript has a compiler to warm up.
-      const scripts = clusters.filter(({ kind }) => kind.command[0] === process.execPath);
+      const scripts = clusters.filter(({ kind }) => !kind.isCompiled);
       await Promise.all(
         scripts.map((one) => send(one, one.kind.slow ? { ...warm, perSecond: warm.perSecond / 4 } : warm)),
       );

@@ -9,13 +9,17 @@ import { readFigures, renew, writeFigures } from './figures.mjs';
 import { machine } from './machine.mjs';
 import { PARTS, selectParts } from './parts.mjs';
 import { findKinds, installNpm, openNamespace, root } from './processes.mjs';
+import { findRuntime, RUNTIME_FLAGS } from './runtimes.mjs';
 
-const USAGE = `usage: npm run bench -- [--only PART,...] [--save | --quick] [--json] [--beside DIST ...] [--gossip PROGRAM]
+const ON_ANY_RUNTIME = Object.keys(PARTS).filter((part) => PARTS[part].takesRuntime);
+
+const USAGE = `usage: npm run bench -- [--only PART,...] [--save | --quick] [--json] [--runtime NAME] [--beside DIST ...] [--gossip PROGRAM]
   --only    ${Object.keys(PARTS).join(', ')}; or the groups timed and counts
   --save    merge each part into bench/figures.json as it ends, and then write docs/performance.md
   --quick   small sizes and short windows, to check that a part runs
   --json    one JSON object on standard output instead of tables
-  --beside  the dist folder of another build, to compare with in rooms, requests, large and functions; its rows are not saved
+  --runtime bun or deno instead of node, for all JavaScript systems of ${ON_ANY_RUNTIME.join(', ')}; not saved
+  --beside  the dist folder of another build, to compare with in rooms, requests, large, start and functions; its rows are not saved
   --gossip  a built bench/peers/gossip, for a machine on which Go cannot fetch that library
 `;
 
@@ -56,7 +60,7 @@ async function take(part, options) {
   }
 }
 
-async function run(parts, { quick, json, save, beside, gossip }) {
+async function run(parts, { quick, json, save, beside, gossip, runtime: runtimeName }) {
   const scratch = mkdtempSync(join(tmpdir(), 'isogossip-bench-'));
   process.once('exit', () => rmSync(scratch, { recursive: true, force: true, maxRetries: 5 }));
   for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(130));
@@ -70,15 +74,17 @@ async function run(parts, { quick, json, save, beside, gossip }) {
     const kinds = Object.entries(versions).map(([name, version]) => ({ name, version }));
     return { quick, date, machine: origin, kinds, ...rows };
   };
+  const { runtime, version: runtimeVersion } = await findRuntime(runtimeName);
+  if (runtimeName !== 'node') versions[runtimeName] = runtimeVersion;
   let kinds;
   const libraries = () => {
-    kinds ??= findKinds({ scratch, gossip, skipped, onProgress });
+    kinds ??= findKinds({ scratch, gossip, runtime, skipped, onProgress });
     for (const { name, version } of kinds) versions[name] = version;
     return kinds;
   };
-  const shared = { root, scratch, beside, skipped, versions, libraries, onProgress };
+  const shared = { root, scratch, runtime, beside, skipped, versions, libraries, onProgress };
 
-  print(`isogossip ${version}, commit ${origin.commit || 'unknown'}, on Node ${origin.node}`);
+  print(`isogossip ${version}, commit ${origin.commit || 'unknown'}, on ${runtimeName} ${runtimeVersion}`);
   for (const part of parts) {
     const startMs = performance.now();
     const rows = await take(part, { ...shared, ...PARTS[part][quick ? 'quick' : 'full'] });
@@ -109,13 +115,18 @@ function parse() {
         only: list,
         beside: list,
         gossip: { type: 'string' },
+        runtime: { type: 'string', default: 'node' },
       },
     });
     if (values.save && values.quick) throw new Error('--save excludes --quick');
     if (values.gossip && !existsSync(values.gossip)) throw new Error(`--gossip: ${values.gossip} does not exist`);
     const unbuilt = values.beside.find((dist) => !existsSync(join(dist, 'index.js')));
     if (unbuilt) throw new Error(`--beside: ${unbuilt} has no index.js; name the dist folder of a built checkout`);
-    return { ...values, parts: selectParts(values.only.flatMap((names) => names.split(','))) };
+    const parts = selectParts(values.only.flatMap((names) => names.split(',')));
+    if (!Object.hasOwn(RUNTIME_FLAGS, values.runtime)) throw new Error(`--runtime: there is no "${values.runtime}"`);
+    if (values.runtime !== 'node' && (values.save || parts.some((part) => !ON_ANY_RUNTIME.includes(part))))
+      throw new Error(`--runtime excludes --save, and needs --only with some of ${ON_ANY_RUNTIME.join(', ')}`);
+    return { ...values, parts };
   } catch (error) {
     process.stderr.write(`${error.message}\n${USAGE}`);
     process.exit(2);

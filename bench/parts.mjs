@@ -26,6 +26,7 @@ import { RUNS } from './ratios.mjs';
 import { measureRequests } from './requests.mjs';
 import { measureScale } from './scale.mjs';
 import { measureServers } from './servers.mjs';
+import { measureStart } from './start.mjs';
 import { measureStores } from './stores.mjs';
 import { measureStreams } from './streams.mjs';
 import * as tables from './tables.mjs';
@@ -46,6 +47,7 @@ const comparison = (measure, full, quick) => ({
   full,
   quick,
 });
+const onAnyRuntime = (part) => ({ ...part, takesRuntime: true });
 const rooms = (measure, warmMessages = 6000) =>
   comparison(
     measure,
@@ -57,7 +59,7 @@ const rooms = (measure, warmMessages = 6000) =>
  * `measure` gets the settings of `full` or `quick`, and returns rows, which `table` prints. `needs` names checks in
  * main.mjs. A part is measured `runs` times, by default once. An `isOptional` part runs only when `--only` names it,
  * and is not published. An `isCount` part also holds on a busy machine. A part that `hasOwnOrigin` may be saved alone,
- * because its section of the page then states its commit, date and machine.
+ * because its section of the page then states its commit, date and machine. One that `takesRuntime` also runs with `--runtime`.
  */
 export const PARTS = {
   detect: {
@@ -67,10 +69,11 @@ export const PARTS = {
     full: { runs: RUNS, sizes: sizes(3, 30), settleMs: 3000, capS: 25 },
     quick: { sizes: sizes(3), settleMs: 2000, capS: 7 },
   },
-  chat: rooms(measureChat, 12_000),
-  cursors: rooms(measureCursors),
+  chat: onAnyRuntime(rooms(measureChat, 12_000)),
+  cursors: onAnyRuntime(rooms(measureCursors)),
   relay: rooms(measureRelay),
   broadcast: {
+    takesRuntime: true,
     measure: withLibraries(measureBroadcasts),
     table: tables.broadcastTable,
     needs: ['namespace'],
@@ -86,10 +89,12 @@ export const PARTS = {
       settleMs: 500,
     },
   },
-  requests: comparison(
-    measureRequests,
-    { runs: RUNS, turns: 12, warmSingle: 8000, warmMany: 200_000 },
-    { turns: 1, warmSingle: 90, warmMany: 400 },
+  requests: onAnyRuntime(
+    comparison(
+      measureRequests,
+      { runs: RUNS, turns: 12, warmSingle: 8000, warmMany: 200_000 },
+      { turns: 1, warmSingle: 90, warmMany: 400 },
+    ),
   ),
   large: {
     hasOwnOrigin: true,
@@ -111,6 +116,7 @@ export const PARTS = {
     { members: 3, clients: 200, settleMs: 500, windowMs: 3000 },
   ),
   servers: {
+    takesRuntime: true,
     measure: measureServers,
     table: tables.comparisonTable,
     needs: ['namespace', 'npm'],
@@ -208,6 +214,11 @@ export const PARTS = {
     needs: ['namespace', 'npm'],
     full: { runs: RUNS, sizes: [100, 5000], tabs: 20, turns: 5 },
     quick: { sizes: [100], tabs: 3, turns: 1 },
+  },
+  start: {
+    isOptional: true,
+    takesRuntime: true,
+    ...comparison(measureStart, { runs: RUNS, turns: 9 }, { turns: 1 }),
   },
   leaves: {
     isOptional: true,

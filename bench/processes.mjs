@@ -24,18 +24,23 @@ process.once('exit', () => {
 
 /**
  * Every kind of member that this machine can run, ours first.
- * @returns `{ name, version, command, meshed, slow }[]`. `meshed`
+ * @returns `{ name, version, command, isCompiled, meshed, slow }[]`. `meshed`
  *   members are told of all others at their start, the rest of one; `slow` ones cannot carry 400 broadcasts a second, or not
  *   on a busy machine; each library that is missing is added to `skipped`, with the reason.
  * @throws when a program does not compile.
  */
-export function findKinds({ scratch, gossip, skipped, onProgress }) {
+export function findKinds({ scratch, gossip, runtime, skipped, onProgress }) {
   const kinds = [];
-  const add = (name, version, command, { meshed = false, slow = false } = {}) =>
-    kinds.push({ name, version, command, meshed, slow });
+  const add = (name, version, command, { isCompiled = false, meshed = false, slow = false } = {}) =>
+    kinds.push({ name, version, command, isCompiled, meshed, slow });
+  const isNode = runtime[0] === process.execPath;
   const ours = join(root, 'bench/member.mjs');
   if (existsSync(join(root, 'dist/index.js'))) {
-    add('isogossip', readJson(join(root, 'package.json')).version, [process.execPath, '--expose-gc', ours]);
+    add('isogossip', readJson(join(root, 'package.json')).version, [
+      ...runtime,
+      ...(isNode ? ['--expose-gc'] : []),
+      ours,
+    ]);
   } else skipped.push('isogossip itself: run `npm run build` first');
 
   const go = (name, { built, ...options }) => {
@@ -48,7 +53,7 @@ export function findKinds({ scratch, gossip, skipped, onProgress }) {
     const program = built ? resolve(built) : join(scratch, name);
     if (!built) goBuild(program, ['.'], folder);
     const [, version] = readFileSync(join(folder, 'go.mod'), 'utf8').match(new RegExp(`/${name} v(\\S+)`));
-    add(name, version, [program], options);
+    add(name, version, [program], { ...options, isCompiled: true });
   };
   go('gossip', { built: gossip });
   go('memberlist', { slow: true });
@@ -58,11 +63,11 @@ export function findKinds({ scratch, gossip, skipped, onProgress }) {
   const installed = (name) => readJson(join(root, 'bench/peers/node_modules', name, 'package.json')).version;
   if (npm.reason) skipped.push(`moleculer and libp2p: ${npm.reason}`);
   else {
-    add('moleculer', installed('moleculer'), [process.execPath, join(root, 'bench/peers/moleculer.mjs')], {
+    add('moleculer', installed('moleculer'), [...runtime, join(root, 'bench/peers/moleculer.mjs')], {
       meshed: true,
     });
     const version = `${installed('@libp2p/gossipsub')} on libp2p ${installed('libp2p')}`;
-    add('gossipsub', version, [process.execPath, join(root, 'bench/peers/libp2p.mjs')], {
+    add('gossipsub', version, [...runtime, join(root, 'bench/peers/libp2p.mjs')], {
       meshed: true,
       slow: true,
     });

@@ -13,13 +13,13 @@ const AT_ONCE = 64;
 const WARM_STEPS = 40;
 
 /** @returns a function that sends requests, and returns their `p50Ms` and the `cpuUs` of one in all processes. */
-async function start({ name, beside, dist = join(root, 'dist') }, { run, broker }) {
+async function start({ name, beside, dist = join(root, 'dist') }, { run, broker }, runtime) {
   const programs = name === 'NATS' ? [await broker('nats')] : [];
   for (const args of [
     [BROKER_PORT, dist],
     [BROKER_PORT + 1, dist, BROKER_PORT],
   ]) {
-    programs.push(run(process.execPath, PROGRAM, (beside ?? name).toLowerCase(), ...args));
+    programs.push(run(...runtime, PROGRAM, (beside ?? name).toLowerCase(), ...args));
     await programs.at(-1).line('started');
   }
   return async (atOnce, count) => {
@@ -30,7 +30,7 @@ async function start({ name, beside, dist = join(root, 'dist') }, { run, broker 
 }
 
 /** @returns rows as `compare` makes them. */
-export function measureRequests({ turns, warmSingle, warmMany, beside, skipped, versions }) {
+export function measureRequests({ turns, warmSingle, warmMany, runtime, beside, skipped, versions }) {
   const version = programVersion('nats-server');
   if (version) versions['nats-server'] = version;
   else skipped.push(`requests, NATS: ${notInstalled('nats-server')}`);
@@ -39,7 +39,8 @@ export function measureRequests({ turns, warmSingle, warmMany, beside, skipped, 
     ...[OWN, OWN, ENCRYPTED, ...peers].map((name) => ({ name })),
     ...beside.map((dist) => ({ name: `${OWN}, ${dist}`, beside: OWN, dist: resolve(dist) })),
   ];
-  return inScenes(systems, start, async (askers) => {
+  const setUp = (system, scene) => start(system, scene, runtime);
+  return inScenes(systems, setUp, async (askers) => {
     await Promise.all(askers.map((ask) => ask(1, warmSingle)));
     const single = await inTurns(askers, turns, (ask) => ask(1, 50));
     // Many requests at once take other paths through the code, which V8 has not compiled yet.

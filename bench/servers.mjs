@@ -19,7 +19,7 @@ const JOBS = [
 const PEERS = { redis: 'Redis', nats: 'NATS' };
 
 /** @returns rows as `compare` makes them. A lost or reordered message fails the run. */
-export async function measureServers({ turns, warmMessages, scratch, skipped, onProgress }) {
+export async function measureServers({ turns, warmMessages, runtime, scratch, skipped, onProgress }) {
   const tls = createCertificate(scratch);
   const rows = [];
   for (const job of JOBS) {
@@ -29,7 +29,7 @@ export async function measureServers({ turns, warmMessages, scratch, skipped, on
       skipped.push(`${what}: ${notInstalled(`${peer}-server`)}`);
       continue;
     }
-    const setUp = (kind, scene) => startSystem(kind, scene, { job, tls });
+    const setUp = (kind, scene) => startSystem(kind, scene, { job, tls, runtime });
     const results = await inScenes(['isogossip', peer], setUp, async (systems) => {
       // Warms up the JIT compiler, one at a time so that code that runs once per packet gets hot too.
       for (const load of [{ call: job.call, times: warmMessages, atOnce: 1 }, job, job])
@@ -42,10 +42,12 @@ export async function measureServers({ turns, warmMessages, scratch, skipped, on
 }
 
 /** @returns a function that runs a job once and returns its µs per message. */
-async function startSystem(kind, { start, broker }, { job, tls }) {
+async function startSystem(kind, { start, broker }, { job, tls, runtime }) {
   const { count, call } = job;
   const brokers = kind === 'isogossip' ? [] : [await broker(kind, tls)];
-  const starting = Array.from({ length: count }, (_, index) => start('servers.mjs', { kind, index, count, tls }));
+  const starting = Array.from({ length: count }, (_, index) =>
+    start('servers.mjs', { kind, index, count, tls }, runtime),
+  );
   const members = await Promise.all(starting);
   if (call === 'publish') await Promise.all(members.map((member) => member.call('subscribe')));
   return async (run) => {

@@ -24,12 +24,12 @@ async function warmUp({ send, isCompiled }, messages) {
  * @returns a function that takes one run, and returns rows as `compare` makes them.
  */
 const rooms = (scenario, loads, comparisons) => async (options) => {
-  const { clients, warmMessages, rounds } = options;
+  const { clients, warmMessages, rounds, runtime } = options;
   const names = [
     ...comparisons.flatMap(({ own }) => [own, own]),
     ...new Set(comparisons.flatMap(({ peers }) => peers)),
   ];
-  const setUp = (system, scene) => startSystem(system, scene, { ...scenario, clients });
+  const setUp = (system, scene) => startSystem(system, scene, { ...scenario, clients, runtime });
   return inScenes(await findSystems(names, options), setUp, async (running) => {
     await Promise.all(running.map((system) => warmUp(system, warmMessages)));
     pin(running.flatMap(({ servers, load }) => [...servers, load]));

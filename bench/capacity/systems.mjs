@@ -6,9 +6,9 @@ import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { build } from 'esbuild';
 import { goBuild, missingForGo } from '../../tools/go.mjs';
-import { install } from '../../tools/packages.mjs';
 import { BROKER_PORT, CLIENT_PORT, HOST, MEMBER_PORT } from '../peers/commands.mjs';
 import { root } from '../processes.mjs';
+import { findRuntime } from '../runtimes.mjs';
 import { cpuMeter, notInstalled, programVersion } from '../scene.mjs';
 import { DATABASES } from './databases.mjs';
 
@@ -71,12 +71,10 @@ async function adapter(dist) {
   return { protocol: 'socket.io', start: scripts('adapter', { dist, adapter: outfile }) };
 }
 
-async function otherRuntime(name, dist, ...flags) {
+async function otherRuntime(name, dist) {
   try {
-    const program = join(await install('bun-deno'), '.bin', name.toLowerCase());
-    const version = programVersion(program);
-    if (!version) return { reason: `${program} does not run` };
-    return { ...gateway({ dist, runtime: [program, ...flags] }), versions: { [name]: version } };
+    const { runtime, version } = await findRuntime(name.toLowerCase());
+    return { ...gateway({ dist, runtime }), versions: { [name]: version } };
   } catch (error) {
     return { reason: error.message };
   }
@@ -131,7 +129,7 @@ const OURS = {
   'Postgres relay': (dist) => relay('Postgres', dist),
   adapter,
   Bun: (dist) => otherRuntime('Bun', dist),
-  Deno: (dist) => otherRuntime('Deno', dist, 'run', '-A'),
+  Deno: (dist) => otherRuntime('Deno', dist),
 };
 /** The same, but each gets a scratch folder. */
 const OTHERS = {
