@@ -21,9 +21,15 @@ export function checkRuntimeVersion(): void {
   checkVersion('Deno', Deno?.version?.deno, '2.9');
 }
 
+/** Orders versions by their first two numbers. `localeCompare` would load the collation tables, in 10 ms of a start. */
+function rank(version: string): number {
+  const [major = 0, minor = 0] = version.split('.').map((part) => Number.parseInt(part, 10));
+  return major * 1000 + minor;
+}
+
 /** A canary, such as `1.5.0-canary.1`, counts as its release. */
 function checkVersion(name: string, running: string | undefined, needed: string): void {
-  if (!running || running.localeCompare(needed, 'en', { numeric: true }) >= 0) return;
+  if (!running || rank(running) >= rank(needed)) return;
   throw new GossipError(
     'ERR_OPTION',
     `an isogossip server needs ${name} ${needed} or newer, but this is ${name} ${running}; upgrade ${name}`,
