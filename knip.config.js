@@ -20,7 +20,7 @@ export default {
     'tools/{declarations,lint,release,smoke}.mjs',
     'tools/complete-file.ts',
     'tools/sim/main.ts',
-    'test/system/runtime/{members-{bun,deno,workerd},gateway-workerd,client-{program,workerd},{abort,beside-ws,calls,context,proxy,server,test-cluster,udp}-program}.ts',
+    'test/system/runtime/{members-{bun,deno,workerd},gateway-workerd,client-{program,workerd},{abort,beside-ws,calls,context,hot-path,proxy,server,test-cluster,udp}-program}.ts',
   ],
   project: [
     'src/**/*.ts',

@@ -39,6 +39,8 @@ const Scope = /* @__PURE__ */ findResourceClass();
 function createIsolate(AsyncResource: ResourceClass | undefined): Isolate {
   if (!AsyncResource) return (run, argument) => run(argument as never);
   const root = new AsyncResource('isogossip');
+  // Deno tracks the collection of each resource, which would cost a request 15 %. Its contexts are immutable anyway.
+  if ('Deno' in globalThis) return (run, argument) => root.runInAsyncScope(run, undefined, argument);
   // A new resource for each call, so that a handler's `enterWith()` does not change the root.
   const createChild = () => new AsyncResource('isogossip');
   return (run, argument) => root.runInAsyncScope(createChild).runInAsyncScope(run, undefined, argument);

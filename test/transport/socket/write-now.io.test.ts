@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { DEFAULT_LIMITS } from '../../../src/base/limits.js';
-import { descriptorOf } from '../../../src/transport/direct-write.node.js';
+import { descriptorOf, tryWrite } from '../../../src/transport/direct-write.node.js';
 import { TcpConnection } from '../../../src/transport/socket/connection.node.js';
 import { withLength } from '../../../src/transport/socket/framing.node.js';
 
@@ -57,4 +57,9 @@ posix('the rest of a frame follows when the kernel has room', async () => {
   expect(connection).toMatchObject({ quiet: true, waits: false });
   connection.end();
   expect((await received).equals(withLength(...frames))).toBe(true);
+});
+
+posix('nothing is written to a descriptor of another socket', async () => {
+  const [own, other] = [await pair(), await pair()];
+  expect(tryWrite(own.peer, descriptorOf(other.peer), Uint8Array.of(1))).toBe(0);
 });
