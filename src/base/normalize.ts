@@ -38,7 +38,7 @@ export function normalizeValue(value: unknown, options: NormalizeOptions): unkno
     const bytes = utf8Bytes(one);
     // One character beyond Latin-1 makes all of them take two bytes.
     measure(5 + bytes, overhead + (bytes > one.length ? 2 * one.length : bytes));
-    if (!isWellFormed(one)) throw refuse('an unpaired surrogate');
+    if (bytes > one.length && !isWellFormed(one)) throw refuse('an unpaired surrogate');
     return detached(one);
   };
   const copy = (one: unknown, levels: number): unknown => {
@@ -92,19 +92,23 @@ export function normalizeValue(value: unknown, options: NormalizeOptions): unkno
     if (levels === 0) throw refuse(`more than ${depthMax} levels of nesting`);
     measure(5, isList ? MEMORY.array : MEMORY.object);
     // Not `map`, which skips holes and so would not measure them. `slice` drops the spare capacity.
-    if (isList) return Array.from(one, (item, at) => copy(applyToJson(item, at), levels - 1)).slice();
-    const entries = Object.entries(one).filter((entry) => {
-      entry[1] = applyToJson(entry[1], entry[0]);
-      return entry[1] !== undefined;
-    });
+    if (isList) {
+      const list: unknown[] = [];
+      for (let at = 0; at < one.length; at++) list.push(copy(applyToJson(one[at], at), levels - 1));
+      return list.slice();
+    }
+    const keys = Object.keys(one);
+    const items = keys.map((key) => applyToJson((one as Record<string, unknown>)[key], key));
+    const count = items.filter((item) => item !== undefined).length;
     // Records share their property names. A larger object is a dictionary, which has its own.
-    const keyOverhead = entries.length <= RECORD_KEYS_MAX ? MEMORY.key : MEMORY.dictionaryKey;
-    return Object.fromEntries(
-      entries.map(([key, item]) => {
-        if (key === '__proto__') throw refuse('the key __proto__');
-        return [text(key, keyOverhead), copy(item, levels - 1)];
-      }),
-    );
+    const keyOverhead = count <= RECORD_KEYS_MAX ? MEMORY.key : MEMORY.dictionaryKey;
+    const map: Record<string, unknown> = {};
+    keys.forEach((key, at) => {
+      if (items[at] === undefined) return;
+      if (key === '__proto__') throw refuse('the key __proto__');
+      map[text(key, keyOverhead)] = copy(items[at], levels - 1);
+    });
+    return map;
   };
   return copy(applyToJson(value), depthMax);
 }
