@@ -13,7 +13,7 @@ import { type ChannelPort, LINGER_MS, type Subscriber } from '../subscriptions/p
 import type { ToGateway } from '../wire/client-packets.js';
 import type { Platform } from './platform.js';
 
-/** How long anything waits for clients that were asked to move. Source: guess, seven slow round trips. */
+/** How long anything waits for clients that were asked to move. Source: guess; a new connection and its subscriptions on a slow link. */
 const RETURN_MS = 2000;
 
 interface StandIn extends Subscriber {

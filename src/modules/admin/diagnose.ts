@@ -34,7 +34,7 @@ export interface Examination {
 }
 
 /** Source: guess; hosts with NTP are well within a second of each other. */
-const SKEW_MS = 2000;
+const TOLERATED_SKEW_MS = 2000;
 
 export function diagnose(facts: Examination): Finding[] {
   const names = namesOf(facts.members, facts.reports);
@@ -198,7 +198,7 @@ function clocks({ reports }: Examination, names: Names): Finding[] {
   const middle = Math.abs(low.aheadMs) <= Math.abs(high.aheadMs) ? low : high;
   return reports.flatMap(({ id, aheadMs, uncertaintyMs }): Finding[] => {
     const skewMs = aheadMs - middle.aheadMs;
-    if (Math.abs(skewMs) <= SKEW_MS + uncertaintyMs + middle.uncertaintyMs) return [];
+    if (Math.abs(skewMs) <= TOLERATED_SKEW_MS + uncertaintyMs + middle.uncertaintyMs) return [];
     const how = `${Math.round(Math.abs(skewMs) / 1000)} s ${skewMs > 0 ? 'ahead of' : 'behind'}`;
     const message = `the clock of ${names([id])} is ${how} the other members' clocks`;
     return [{ code: 'clock-skew', members: [id], message, fix: 'synchronize its host with NTP' }];

@@ -14,7 +14,7 @@ import type { Clock } from '../../index.js';
  */
 export const TERMS_PER_MS = 1000;
 /** How far the wall clocks of voters may differ when lost state is replaced by the time of day. */
-export const SKEW_MS = 5000;
+export const RECOVERY_SKEW_MS = 5000;
 
 /** The first term of a quorum that starts at a time. */
 export function termAt(wallMs: number): number {

@@ -8,7 +8,7 @@ import type { LastFiring } from './claims.js';
 /** The shortest timeout of one claim. */
 export const CLAIM_MS_MIN = 1000;
 /** How far the clocks of members may differ across a full restart, as for the tokens of a recovered quorum. */
-export const SKEW_MS = 5000;
+export const RESTART_SKEW_MS = 5000;
 /** How long a new leader of the voters may take to receive the release of a lock. */
 const HANDOVER_MS = 3000;
 /** How long a firing waits for the claim of an earlier one, whose member may also have crashed. */
@@ -70,9 +70,9 @@ export function decideTurn(facts: TurnFacts): Decision {
   const { nowMs, atMs, claimMs, overlapMs } = facts;
   const { atMs: latestMs, firstMs = 0, isPending, ledMs, unknownUntilMs, heldToken } = facts.latest;
   const hasHistory = latestMs !== undefined && atMs >= firstMs;
-  const mayHaveRun = atMs <= Math.min(facts.doubtedUntilMs, unknownUntilMs + SKEW_MS);
+  const mayHaveRun = atMs <= Math.min(facts.doubtedUntilMs, unknownUntilMs + RESTART_SKEW_MS);
   const isNextDue = facts.nextMs <= nowMs;
-  const isInFuture = !!latestMs && latestMs > nowMs + SKEW_MS;
+  const isInFuture = !!latestMs && latestMs > nowMs + RESTART_SKEW_MS;
 
   // A backend keeps such a claim across restarts.
   if (isInFuture && facts.hasBackend) return { turn: 'taken', why: 'claimed-in-future', claimedMs: latestMs };

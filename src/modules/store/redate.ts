@@ -3,7 +3,7 @@
  * and entries that are too far in the future to be accepted. Each moves by the clock's error, so an old write stays old.
  * It keeps its writer and therefore its id, so no counter can hold it twice.
  */
-import type { Acks } from './acks.js';
+import type { WriteAcks } from './acks.js';
 import type { ReplicaContext } from './context.js';
 import { compareEntries, type Entry, renewedEntry } from './entry.js';
 import { earlier, unixMsOf } from './hybrid-clock.js';
@@ -14,7 +14,7 @@ import type { StoreOutbox } from './outbox.js';
 export interface RedatingReplica extends ReplicaContext {
   readonly merge: Merge;
   readonly outbox: StoreOutbox;
-  readonly acks: Acks;
+  readonly acks: WriteAcks;
   writtenThrough: number;
   aheadMs(time: number): number;
   changeWriter(last: number): void;

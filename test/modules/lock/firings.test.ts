@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { Locks } from '../../../src/modules/lock/index.js';
 import { LockTable } from '../../../src/modules/lock/table.js';
-import { SKEW_MS, termAt } from '../../../src/modules/quorum/clock.js';
+import { RECOVERY_SKEW_MS, termAt } from '../../../src/modules/quorum/clock.js';
 import { stage } from './members.js';
 
 const T = 1_800_000_000_000;
@@ -42,7 +42,7 @@ describe('the table', () => {
     copy.restore(table.snapshot());
     expect(fire(copy, T + 1, 'b')).toBe('taken');
     upgraded.restore({ ...table.snapshot(), firings: undefined }, T);
-    expect([fire(upgraded, T + 1, 'b'), fire(upgraded, T + SKEW_MS + 1, 'b')]).toEqual(['skipped', 'yours']);
+    expect([fire(upgraded, T + 1, 'b'), fire(upgraded, T + RECOVERY_SKEW_MS + 1, 'b')]).toEqual(['skipped', 'yours']);
   });
 
   test.each([300, 10_000])('keeps the runs of %i schedules in a snapshot', (count) => {

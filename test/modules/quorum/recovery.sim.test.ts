@@ -1,5 +1,5 @@
 /** Seeded deployments of automatic voters that must need no operator. The world checks safety after every input. */
-import { SKEW_MS } from '../../../src/modules/quorum/clock.js';
+import { RECOVERY_SKEW_MS } from '../../../src/modules/quorum/clock.js';
 import { tries } from '../../support/effort.js';
 import { pass, type Scenario, settle, some, start, testScenarios, until } from './replicas-steps.js';
 import { LEASE_MS, type Pod, type ReplicasWorld } from './replicas-world.js';
@@ -136,7 +136,7 @@ const SCENARIOS: Record<string, Scenario> = {
   },
   'pods that restart in place recover by default': async (world) => {
     const { random } = world.stage;
-    Object.assign(world, { recovery: 'default', skewMs: SKEW_MS - 1 });
+    Object.assign(world, { recovery: 'default', skewMs: RECOVERY_SKEW_MS - 1 });
     await establish(world, 2 + random.below(3));
     // If all restart at once, they found a new quorum, whose tokens need equal clocks.
     for (const pod of some(world, world.live.length - 1)) {

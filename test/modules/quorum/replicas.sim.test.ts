@@ -1,6 +1,6 @@
 /** Seeded runs of automatic voters, which an operator recovers. */
 import { expect, test } from 'vitest';
-import { SKEW_MS } from '../../../src/modules/quorum/clock.js';
+import { RECOVERY_SKEW_MS } from '../../../src/modules/quorum/clock.js';
 import { tries } from '../../support/effort.js';
 import { found, pass, type Scenario, settle, some, start, testScenarios, until, worldOf } from './replicas-steps.js';
 import { LEASE_MS, type Pod, ReplicasWorld } from './replicas-world.js';
@@ -85,7 +85,7 @@ const SCENARIOS: Record<string, Scenario> = {
   },
   'a lost majority grants nothing until it is recovered': async (world) => {
     const { random } = world.stage;
-    world.skewMs = SKEW_MS - 1;
+    world.skewMs = RECOVERY_SKEW_MS - 1;
     await found(world, 2);
     for (let round = 1 + random.below(2); round > 0; round--) {
       await pass(world, 2 * random.unit());
@@ -165,7 +165,7 @@ async function meeting({ seed = 1, voters = 1, pauseMs = 0, aheadMs = 0 }) {
   return { world, rival, token };
 }
 
-test.each([{}, { pauseMs: 2 * LEASE_MS }, { aheadMs: 2 * SKEW_MS }, { voters: 3 }])(
+test.each([{}, { pauseMs: 2 * LEASE_MS }, { aheadMs: 2 * RECOVERY_SKEW_MS }, { voters: 3 }])(
   'the next token exceeds those of a crashed rival: %j',
   async (setup) => {
     const { world, rival, token } = await meeting(setup);

@@ -33,7 +33,7 @@
  * @source Consul's bootstrap_expect and autopilot; Akka Cluster Bootstrap
  */
 
-import { SKEW_MS, termAt } from '../clock.js';
+import { RECOVERY_SKEW_MS, termAt } from '../clock.js';
 import type { ReplicaInput } from '../input.js';
 import { nameOf, votersOf } from '../log.js';
 import type { SavedState } from '../messages.js';
@@ -494,7 +494,7 @@ export class Pilot {
     // New replicas may have caused the loss, so they do not outvote an established one again.
     if (this.#nowMs - this.#startMs >= startUpMs(leaseMs)) this.#steering.threeAtMs = NEVER;
     // A surviving leader may have renewed leases until now. The clock must also reach the new term.
-    const holdMs = Math.max(longestMs, SKEW_MS) + 1.25 * leaseMs;
+    const holdMs = Math.max(longestMs, RECOVERY_SKEW_MS) + 1.25 * leaseMs;
     this.#hold.extend(holdMs, this.#nowMs);
     const text = `recovering with the state of this member; nothing is granted for ${Math.ceil(holdMs)} ms`;
     this.#log('warn', `${text}. The missing voters are gone: ${because}`);

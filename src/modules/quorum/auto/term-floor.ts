@@ -2,7 +2,7 @@
  * Lock tokens count up from a term, and must still increase after one quorum has replaced another. So the members
  * agree on a *floor* above the tokens of the quorum that stops, and the leader raises its term to that.
  */
-import { SKEW_MS, termAt } from '../clock.js';
+import { RECOVERY_SKEW_MS, termAt } from '../clock.js';
 import type { Replica } from '../replica.js';
 import type { PilotOptions } from './effects.js';
 import type { Origin, View } from './status.js';
@@ -31,7 +31,7 @@ export class TermFloor {
 
   /** A term above all tokens of a quorum that has reached `term`. */
   above(term: number): number {
-    return Math.max(term + 1, termAt(this.options.wallMs() + SKEW_MS));
+    return Math.max(term + 1, termAt(this.options.wallMs() + RECOVERY_SKEW_MS));
   }
 
   /** Takes the floor of another member of this quorum. */

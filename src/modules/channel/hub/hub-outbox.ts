@@ -7,7 +7,7 @@ import type { HubLink } from './link.js';
 /** The receivers of one packet. Each also gets the headers of the others, about 27 bytes each. */
 const RECEIVERS_MAX = 8;
 
-export class Outbox {
+export class HubOutbox {
   /** The packet that is being filled. */
   #packet: { to: MemberId[]; headers: Header[]; ops: readonly Uint8Array[] } | undefined;
 
