@@ -50,8 +50,6 @@ export interface LeafParts {
 export interface Notes {
   /** It has owned keys of a ring, which pass to other members as soon as it begins to leave. */
   isRingOwner?: boolean;
-  /** The shutdown of the process has begun. It makes this member leave, and then exits. */
-  isExiting?: boolean;
   /** A module has lost data while this member left. */
   loss?: Error | undefined;
   /** The stores that other servers may save, and have compared with this one, which lacks them. */

@@ -90,7 +90,7 @@ export class ProcessShutdown {
     for (const [run, { caller, isStale }] of this.#beforeExit)
       if (beforeExit && caller === origin.caller && isStale()) this.#beforeExit.delete(run);
     if (beforeExit) this.#beforeExit.set(beforeExit, origin);
-    if (this.hasBegun) member.shell.notes.isExiting = true;
+    if (this.hasBegun) member.shell.isExiting = true;
     if (this.#members.includes(member)) return;
     this.#members = [...this.#members.filter(({ status }) => status !== 'closed'), member];
     member.shell.extend({ notReady: () => (this.hasBegun ? ['this process is shutting down'] : []) });
@@ -130,7 +130,7 @@ export class ProcessShutdown {
     if (this.hasBegun) return;
     const { noticeMs = 5000, requestsMs = 5000, leaveMs = 10_000 } = this.#times;
     this.#step = 'notice';
-    for (const { shell } of this.#members) shell.notes.isExiting = true;
+    for (const { shell } of this.#members) shell.isExiting = true;
     for (const { endKeepAlive } of this.#requests) endKeepAlive?.();
     if (givesNotice) await sleep(noticeMs);
 

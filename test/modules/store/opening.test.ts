@@ -215,7 +215,7 @@ describe('createStore', () => {
   test('stays pending if the shutdown of the process closes it', async () => {
     const { h, leaf } = await site();
     const opening = createStore(leaf);
-    leaf.shell.notes.isExiting = true;
+    leaf.shell.isExiting = true;
     await h.within(leaf.leave(), 5000);
     expect(await isPending(h, opening, 1000)).toBe(true);
   });
