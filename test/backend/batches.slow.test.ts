@@ -2,6 +2,7 @@
 import { expect, test, vi } from 'vitest';
 import { createLocks, LOCK_LIMITS, type Locks } from '../../src/modules/lock/index.js';
 import { type Records, recordsOf } from '../../src/modules/lock/record.js';
+import { Share } from '../../src/modules/schedule/capacity.js';
 import { once } from '../../src/modules/schedule/index.js';
 import { pass, withBackend } from './world.js';
 
@@ -113,4 +114,32 @@ test.each([
   const { work, delayMs } = await fire(count, [1]);
   expect(work.writes).toBeLessThan(20);
   expect(delayMs).toBeLessThan(delayMsMax);
+});
+
+/** One replica with 100 jobs beside a worker, just before they are due. */
+async function besideWorker() {
+  await world.start();
+  const [locks] = (await replicas([1])).all as [Locks];
+  const runs: number[] = [];
+  for (const job of range(100)) once(locks, `${job}`, '25 0 0 * * *', () => runs.push(job));
+  await pass(DUE_MS - 1 - Date.now());
+  return { locks, runs };
+}
+
+test('a replica that leaves claims the rest at once', async () => {
+  const { locks, runs } = await besideWorker();
+  await pass(5);
+  await Promise.all([locks.cluster.leave({ timeoutMs: 200 }), pass(9000)]);
+  expect(runs).toHaveLength(100);
+});
+
+test('a share of failed claims does not block the rest', async () => {
+  const share = new Share(2, (await createLocks(await world.start())).clock);
+  const claim = vi.fn(() => Promise.reject(new Error('no response')));
+  for (const _ of range(100)) share.add();
+  for (const _ of range(100)) share.claim(claim).catch(() => {});
+  await pass(200);
+  expect(claim).toHaveBeenCalledTimes(50);
+  await pass(100);
+  expect(claim).toHaveBeenCalledTimes(100);
 });
