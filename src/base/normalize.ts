@@ -3,6 +3,7 @@
  * is the same at the member that writes it and at those that receive it.
  */
 import { GossipError } from './errors.js';
+import { isDigit, makeSparse } from './integer-keys.js';
 import { applyToJson, classOf, isBytes } from './values.js';
 
 /** Options of {@link normalizeValue}. */
@@ -97,17 +98,21 @@ export function normalizeValue(value: unknown, options: NormalizeOptions): unkno
       for (let at = 0; at < one.length; at++) list.push(copy(applyToJson(one[at], at), levels - 1));
       return list.slice();
     }
-    const keys = Object.keys(one);
-    const items = keys.map((key) => applyToJson((one as Record<string, unknown>)[key], key));
-    const count = items.filter((item) => item !== undefined).length;
-    // Records share their property names. A larger object is a dictionary, which has its own.
-    const keyOverhead = count <= RECORD_KEYS_MAX ? MEMORY.key : MEMORY.dictionaryKey;
-    const map: Record<string, unknown> = {};
-    keys.forEach((key, at) => {
-      if (items[at] === undefined) return;
-      if (key === '__proto__') throw refuse('the key __proto__');
-      map[text(key, keyOverhead)] = copy(items[at], levels - 1);
+    const entries = Object.entries(one).filter((entry) => {
+      entry[1] = applyToJson(entry[1], entry[0]);
+      return entry[1] !== undefined;
     });
+    // Records share their property names. A larger object is a dictionary, which has its own.
+    const keyOverhead = entries.length <= RECORD_KEYS_MAX ? MEMORY.key : MEMORY.dictionaryKey;
+    // Assigning the keys is faster, but an object with 20 of them would take five times the memory.
+    const map = Object.fromEntries(
+      entries.map(([key, item]) => {
+        if (key === '__proto__') throw refuse('the key __proto__');
+        return [text(key, keyOverhead), copy(item, levels - 1)];
+      }),
+    );
+    // Integer keys are listed first.
+    if (isDigit(entries[0]?.[0].charCodeAt(0) ?? 0)) makeSparse(map);
     return map;
   };
   return copy(applyToJson(value), depthMax);

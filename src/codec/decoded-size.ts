@@ -1,5 +1,6 @@
 /** Estimates the memory of a decoded value: from its bytes for the built-in codecs, otherwise from the value. */
-import { Budget, COST, isDigit, mix } from './budget.js';
+import { isDigit } from '../base/integer-keys.js';
+import { Budget, COST, mix } from './budget.js';
 import type { Codec } from './codec.js';
 import { scan } from './msgpack-scan.js';
 import type { BuiltInDecode } from './value.js';

@@ -2,7 +2,8 @@
  * A JSON parser that keeps integers beyond 2^53 exact and detects duplicate keys, which `JSON.parse` cannot. It limits
  * the depth while parsing, so that no input can exhaust the stack.
  */
-import { type Budget, COST, isDigit, makeSparse, mix } from './budget.js';
+import { isDigit, makeSparse } from '../base/integer-keys.js';
+import { type Budget, COST, mix } from './budget.js';
 import { exactInteger, malformed, tooDeep } from './value.js';
 
 const NUMBER = /-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/y;

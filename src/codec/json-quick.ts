@@ -1,5 +1,6 @@
 /** Leaves ordinary values to the platform's `JSON`, which is several times faster than our own code. */
-import { budgetFor, isDigit } from './budget.js';
+import { isDigit } from '../base/integer-keys.js';
+import { budgetFor } from './budget.js';
 import type { CodecLimits } from './value.js';
 
 const QUOTE = 0x22;

@@ -2,7 +2,8 @@
  * Checks msgpack bytes before they are decoded. The decoders allocate what a header declares
  * and limit neither depth nor memory. This scan builds no values.
  */
-import { type Budget, COST, isDigit, mix } from './budget.js';
+import { isDigit } from '../base/integer-keys.js';
+import { type Budget, COST, mix } from './budget.js';
 import { malformed, tooDeep, truncated } from './value.js';
 
 /** For the heads from 0xc0 to 0xdf: the bytes of the length field, and of the fixed body (`A`: 17). */

@@ -75,6 +75,7 @@ const WRITES: Record<string, (store: Store, i: number) => unknown> = {
       `${i}`,
       many((at) => ({ [`${i}-${at}`]: 1 })),
     ),
+  'integer keys': (store, i) => store.set(`${i}`, { 1000: 1 }),
   'set elements': (store, i) => store.setOf<number>('set').add(i),
   counters: (store, i) => store.counter(`${i}`).increment(),
 };
