@@ -135,6 +135,7 @@ test('kept values take half of that, until they expire', () => {
 test('a resume sees a value that has changed in place', async () => {
   const value = { count: 1 };
   const w = await clientWorld(1, { sharedState: () => fixed({ value }) });
+  await w.wait(w.client('ben').subscribe('room').then(follow));
   const client = w.client('ada');
   const seen = await w.wait(client.subscribe('room').then(follow));
   for (const count of [1, 2]) {

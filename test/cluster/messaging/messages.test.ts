@@ -1,6 +1,7 @@
 /** The application's API for messages and requests: types, schemas, failing handlers and late responses. */
 import { getEventListeners } from 'node:events';
 import { describe, expect, test } from 'vitest';
+import { msgpack } from '../../../src/codec/msgpack.js';
 import { type Cluster, defineMessage, defineRequest, type MessageType, type Schema } from '../../../src/index.js';
 import { code, failing, pair, recorder, settled } from '../../support/cluster-harness.js';
 
@@ -546,7 +547,7 @@ test('an invalid definition cannot be sent or handled', async () => {
 });
 
 test.each([1, 1n])('an oversized value with %o is not read to its end', async (first) => {
-  const [, a, b] = await pair({ limits: { frameBytesMax: 100_000 } });
+  const [, a, b] = await pair({ codec: msgpack(), limits: { frameBytesMax: 100_000 } });
   let reads = 0;
   const row = { toJSON: () => (++reads === 1 ? first : 'x'.repeat(100)) };
   await expect(a.send(b.id, defineMessage(200), new Array(100_000).fill(row))).rejects.toEqual(
