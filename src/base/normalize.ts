@@ -3,7 +3,7 @@
  * is the same at the member that writes it and at those that receive it.
  */
 import { GossipError } from './errors.js';
-import { isDigit, makeSparse } from './integer-keys.js';
+import { makeSparse } from './integer-keys.js';
 import { applyToJson, classOf, isBytes } from './values.js';
 
 /** Options of {@link normalizeValue}. */
@@ -112,7 +112,7 @@ export function normalizeValue(value: unknown, options: NormalizeOptions): unkno
       }),
     );
     // Integer keys are listed first.
-    if (isDigit(entries[0]?.[0].charCodeAt(0) ?? 0)) makeSparse(map);
+    if (/^\d+$/.test(entries[0]?.[0] ?? '')) makeSparse(map);
     return map;
   };
   return copy(applyToJson(value), depthMax);

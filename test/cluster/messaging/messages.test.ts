@@ -3,6 +3,7 @@ import { getEventListeners } from 'node:events';
 import { describe, expect, test } from 'vitest';
 import { msgpack } from '../../../src/codec/msgpack.js';
 import { type Cluster, defineMessage, defineRequest, type MessageType, type Schema } from '../../../src/index.js';
+import { encodeValue, type WireEnv } from '../../../src/wire/env.js';
 import { code, failing, pair, recorder, settled } from '../../support/cluster-harness.js';
 
 const chat = defineMessage<{ text: string }>(129);
@@ -547,11 +548,19 @@ test('an invalid definition cannot be sent or handled', async () => {
 });
 
 test.each([1, 1n])('an oversized value with %o is not read to its end', async (first) => {
-  const [, a, b] = await pair({ codec: msgpack(), limits: { frameBytesMax: 100_000 } });
+  const [, a, b] = await pair({ limits: { frameBytesMax: 100_000 } });
   let reads = 0;
   const row = { toJSON: () => (++reads === 1 ? first : 'x'.repeat(100)) };
   await expect(a.send(b.id, defineMessage(200), new Array(100_000).fill(row))).rejects.toEqual(
     code('ERR_TOO_LARGE', /^data of at least \d+ bytes exceeds limits.frameBytesMax/),
   );
   expect(reads).toBeLessThan(10_000);
+});
+
+test("the fast encoder also stops at a value's limit", () => {
+  let reads = 0;
+  const rows = new Array(100_000).fill({ toJSON: () => ++reads });
+  const checkSize = (bytes: number) => bytes > 10_000 && expect.unreachable('too large');
+  expect(() => encodeValue(rows, { codec: msgpack() } as WireEnv, checkSize)).toThrow('too large');
+  expect(reads).toBeLessThan(30_000);
 });
