@@ -29,7 +29,7 @@ const FORMS = [
 
 test.each(FORMS)('lists a default that matches %s', (body) => {
   const { page, problems } = pageOf('How long to wait. Default: 5 s.', body);
-  expect(page).toContain('| `waitMs` | `number` | 5 s | How long to wait. |');
+  expect(page).toContain('| `waitMs` | 5 s | How long to wait. |');
   expect(problems).toEqual([]);
 });
 
@@ -44,7 +44,7 @@ test('reports a default that it cannot check', () => {
 
 test('leaves the reason for a default out', () => {
   const { page } = pageOf('How long to wait. Default: 5,000 ms, as in the Go library.', '');
-  expect(page).toContain('| `waitMs` | `number` | 5,000 ms | How long to wait. |');
+  expect(page).toContain('| `waitMs` | 5,000 ms | How long to wait. |');
 });
 
 test('reports an option without a description', () => {
@@ -66,7 +66,12 @@ test.each([
 });
 
 test('omits the column of defaults if no option has one', () => {
-  expect(pageOf('How long to wait.', '').page).toContain('| `waitMs` | `number` | How long to wait. |');
+  expect(pageOf('How long to wait.', '').page).toContain('| `waitMs` | How long to wait. |');
+});
+
+test('shows a type of more than one word', () => {
+  const { page } = pageOfSource(`export function open(options: {\n/** The mode. */\nmode?: 'a' | 'b' }) {}`);
+  expect(page).toContain("| `mode`: `'a' \\| 'b'` | The mode. |");
 });
 
 test('links to inherited options once, through the call that has them all', () => {
@@ -83,6 +88,24 @@ test('links to inherited options once, through the call that has them all', () =
   expect(three).toContain('It also takes the options of [two](#two).');
   expect(three).not.toContain('[one]');
   expect(anchors.get('alias')).toBe('three');
+});
+
+test('omits a low-level call and the options for tests, but checks their defaults', () => {
+  const { page, problems } = pageOfSource(`
+    export function createSimulation(options: {\n/** Default: 5 s. */\nwaitMs?: number }) {}
+    export function open(options: {\n/** A seed. */\nseed?: number;\n/** A name. */\nname?: string }) {}`);
+  expect(page).toContain('| `name` |');
+  expect(page).not.toMatch(/waitMs|A seed/);
+  expect(problems).toEqual([expect.stringContaining('no default')]);
+});
+
+test('reports options that only an omitted call describes', () => {
+  const { problems } = pageOfSource(`
+    interface A {\n/** First. */\na?: number }
+    interface B extends A {\n/** Second. */\nb?: number }
+    export function createSimulation(options: A) {}
+    export function open(options: B) {}`);
+  expect(problems).toEqual([expect.stringContaining('remove that from OMITTED')]);
 });
 
 test.each([

@@ -127,8 +127,8 @@ export function eventsPage({ checker, entries }) {
   const emitters = new Map();
   for (const { name, symbol } of entries.flatMap(({ exports }) => exports)) {
     const on = membersOf(checker, symbol).find((member) => member.name === 'on');
-    // A room's gateway has the events of any other.
-    if (!on || on.declarations[0].parent.symbol !== symbol || name === 'RoomGateway') continue;
+    // A room's gateway has the events of any other. Those of a quorum are left to the API site, like its methods.
+    if (!on || on.declarations[0].parent.symbol !== symbol || ['RoomGateway', 'Quorum'].includes(name)) continue;
     const events = checker
       .getTypeOfSymbol(on)
       .getCallSignatures()
@@ -148,7 +148,7 @@ export function eventsPage({ checker, entries }) {
   const sections = [...emitters].map(([name, rows]) => `## ${name}\n\n${table(['event', 'payload', 'meaning'], rows)}`);
   return {
     page: [
-      '# Events\n\n`on(name, handler)` subscribes to an event, and returns a function that unsubscribes.',
+      '# Events\n\n`on(name, handler)` subscribes to an event, and returns a function that unsubscribes. [The API site](../README.md#reference) also has those of a `Quorum`.',
       ...sections,
     ].join('\n\n'),
     problems: [...emitters].flatMap(([name, rows]) =>

@@ -25,6 +25,30 @@ const DETAILS = new Map([
   ['Cluster.leave', 'See [the steps and their times](../operate/production.md#shutdown-waits).'],
 ]);
 
+/** Methods that a guide describes. The page shows their signature and tags, and links to it in place of their text. */
+const GUIDES = new Map([
+  [
+    'Cluster.reconnect',
+    '[Logs a leaf in](../guide/leaves.md#log-in-and-out), with the current cookies or a new ticket.',
+  ],
+  ['Cluster.handle', 'Sets the handler for [requests](../guide/messages.md#send-a-request) of one type.'],
+  ['Client.reconnect', 'Authenticates again at once, [after a login or logout](../guide/client.md#log-in-and-out).'],
+  ['Server.attach', 'Adds [the paths of the server](../guide/server.md#paths) to an HTTP server.'],
+  [
+    'Server.fetch',
+    'The request handler for [`Bun.serve`](../integrations/bun.md) and [`Deno.serve`](../integrations/deno.md).',
+  ],
+  ['Server.cron', 'Runs a [scheduled job](../guide/schedule.md) on one replica. Call it on every replica.'],
+  [
+    'Server.whileLeader',
+    'Calls a function [on one replica](../guide/server.md#jobs-on-one-replica). Call it on every replica.',
+  ],
+  [
+    'Server.close',
+    'Leaves the cluster [gracefully](../operate/production.md#shutdown-waits), as `cluster.leave()` does.',
+  ],
+]);
+
 /** The tags that the page shows besides parameters, with their labels. */
 const LABELS = new Map([
   ['returns', 'Returns'],
@@ -70,9 +94,9 @@ const isShown = ({ parameters }) => parameters[0]?.name !== 'event' && parameter
  * @param {import('typescript').TypeChecker} checker
  * @param {string} name
  * @param {import('typescript').Signature} signature
- * @param {string | undefined} details
+ * @param {string} call - such as `Cluster.leave`.
  */
-function describeOverload(checker, name, signature, details) {
+function describeOverload(checker, name, signature, call) {
   const flags = ts.TypeFormatFlags.NoTruncation | ts.TypeFormatFlags.UseSingleQuotesForStringLiteralType;
   const node = signature.getDeclaration();
   /** @type {import('typescript').JSDocParameterTag[]} */
@@ -81,7 +105,8 @@ function describeOverload(checker, name, signature, details) {
     const label = tag.tagName.text === 'param' ? `\`${tag.name.getText()}\`:` : LABELS.get(tag.tagName.text);
     return label ? [`- ${label} ${oneLine(markdownOf(tag.comment)).replace(/^(- |GossipError )/, '')}`] : [];
   });
-  const doc = details ? `${docOf(node).split('\n\n')[0]} ${details}` : docOf(node);
+  const details = DETAILS.get(call);
+  const doc = GUIDES.get(call) ?? (details ? `${docOf(node).split('\n\n')[0]} ${details}` : docOf(node));
   const text = withoutInputTypes(checker.signatureToString(signature, node, flags)).replaceAll('; }', ' }');
   return [`\`${name}${text}\``, doc, items.join('\n')];
 }
@@ -108,7 +133,7 @@ export function methodsPage({ checker, entries }, anchors) {
         const signatures = type.getCallSignatures();
         const call = `${owner}.${member.name}`;
         for (const one of signatures.filter(isShown))
-          methods.push(...describeOverload(checker, member.name, one, DETAILS.get(call)));
+          methods.push(...describeOverload(checker, member.name, one, call));
         if (anchors.has(call)) methods.push(`See its [options](options.md#${anchors.get(call)}).`);
         if (member.name === 'on')
           methods.push(`It also takes the name of an [event](events.md#${owner.toLowerCase()}).`);

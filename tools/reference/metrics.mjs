@@ -2,7 +2,7 @@
 /** The page of metrics, from the table in `src/cluster/metrics.ts`. */
 import { fileURLToPath } from 'node:url';
 import { buildSync } from 'esbuild';
-import { linkTo, table } from './api.mjs';
+import { table } from './api.mjs';
 
 /** @typedef {Record<string, { kind: string, help: string }>} Metrics */
 
@@ -63,6 +63,7 @@ const INTERNAL = {
     'digestsDiffered',
     'digestsSent',
     'evidence',
+    'indirectProbes',
     'joinsRepeated',
     'newsWaiting',
     'pingsFromStrangers',
@@ -71,6 +72,7 @@ const INTERNAL = {
     'suspicionsRunning',
   ],
   'Messages and broadcasts': [
+    'broadcastsHeld',
     'broadcastsInOneHop',
     'broadcastsRelayed',
     'duplicates',
@@ -84,16 +86,25 @@ const INTERNAL = {
     'streamDuplicates',
     'streams',
   ],
-  Stores: ['store.cellsFetched', 'store.comparisonsDiffering', 'store.refusedCollected'],
+  Stores: [
+    'store.cellsFetched',
+    'store.collected',
+    'store.comparisons',
+    'store.comparisonsDiffering',
+    'store.refusedCollected',
+  ],
   'Voters and locks': [
     'locks.sessionsWatched',
+    'quorum.beginnings',
     'quorum.candidacies',
+    'quorum.handOvers',
     'quorum.logEntries',
     'quorum.namesKnown',
     'quorum.preVotes',
     'quorum.termsOverheard',
     'quorum.votesRefused',
     'quorum.watchersWaiting',
+    'quorum.wishesOpen',
   ],
   'Go peers': [
     'goElection.heartbeatsHeard',
@@ -104,17 +115,22 @@ const INTERNAL = {
   ],
 };
 
+/** Metrics whose description only repeats their name. They share one row of their table. */
+const PLAIN = [
+  /(Malformed|\.messagesNotSent)$/,
+  /^(requests|frames|packets|v1Broadcasts|v1Packets)(Sent|Received)$|^broadcasts(Sent|Delivered)$/,
+  /^(members(Suspect|Leaving)|probes|lateAcks|joins(Accepted|Rejected)|seedRetries|packetsFailed)$/,
+  /^(leaves(Attached|Refused)|messagesInvalid|requestsInvalid)$/,
+  /^(messages|requests)WithoutHandler$|^(frames|packets|payloads)Not(Decompressed|Decoded|Encoded)$/,
+  /^(gateway\.(clients|leaves)|group\.(entered|left)|ring\.changes)$/,
+  /^(channels\.(published|received|publishesFailed|framesSent)|streams\.started)$/,
+  /^(store\.saves|locks\.locksGranted)$/,
+  /^transport\.(oversizedDatagrams|socketErrors|wrongPaths|wrongMethod)$/,
+];
+
 const INTERNALS = 'Protocol internals';
 
-const INTERNALS_NOTE = `These metrics follow the routine steps of the protocols, and need no action. \`isogossip/metrics\` has their kind, unit and description,
-as it does for every metric:
-
-\`\`\`js
-import { metrics } from 'isogossip/metrics';
-
-const { kind, unit, help } = metrics.grafts;
-console.log(kind, unit, help);
-\`\`\``;
+const INTERNALS_NOTE = `These metrics follow the routine steps of the protocols, and need no action. The export \`metrics\` of \`isogossip/metrics\` has the \`kind\`, \`unit\` and \`help\` of every metric.`;
 
 /** @param {string[]} names */
 const codes = (names) => names.map((name) => `\`${name}\``).join(', ');
@@ -127,8 +143,11 @@ const codes = (names) => names.map((name) => `\`${name}\``).join(', ');
  */
 function tableOf(metrics, names, kind) {
   const own = names.filter((name) => metrics[name]?.kind === kind);
-  const texts = new Set(own.map((name) => metrics[name]?.help));
-  const rows = [...texts].map((text) => [codes(own.filter((name) => metrics[name]?.help === text)), text]);
+  const plain = own.filter((name) => PLAIN.some((pattern) => pattern.test(name)));
+  const others = own.filter((name) => !plain.includes(name));
+  const texts = new Set(others.map((name) => metrics[name]?.help));
+  const rows = [...texts].map((text) => [codes(others.filter((name) => metrics[name]?.help === text)), text]);
+  if (plain.length > 0) rows.push([codes(plain), 'As named']);
   return rows.length > 0 ? table([kind, 'description'], rows) : '';
 }
 
@@ -144,13 +163,12 @@ export function metricsPage(metrics) {
     const own = described.filter((name) => SECTIONS.find(({ names }) => names.test(name)) === section);
     return [`## ${section.title}`, section.note, tableOf(metrics, own, 'gauge'), tableOf(metrics, own, 'counter')];
   });
-  const index = `The sections are ${[...SECTIONS.map(({ title }) => title), INTERNALS].map(linkTo).join(', ')}.`;
   const internals = table(
     ['area', 'metrics'],
     Object.entries(INTERNAL).map(([area, names]) => [area, codes(names)]),
   );
   return {
-    page: [INTRO, index, ...body, `## ${INTERNALS}`, INTERNALS_NOTE, internals].filter(Boolean).join('\n\n'),
+    page: [INTRO, ...body, `## ${INTERNALS}`, INTERNALS_NOTE, internals].filter(Boolean).join('\n\n'),
     problems: internal
       .filter((name) => !(name in metrics))
       .map((name) => `${name} is no metric; remove it from INTERNAL`),

@@ -6,17 +6,33 @@ const INTRO = `# Options and limits
 
 Names that end in \`Ms\` are milliseconds, and sizes are bytes. An invalid option causes \`ERR_OPTION\`.
 The [production guide](../operate/production.md) describes the environment variables.
-The options of \`cluster.send\`, \`broadcast\` and \`request\` are described with [those methods](methods.md#cluster).`;
+The options of \`cluster.send\`, \`broadcast\` and \`request\` are described with [those methods](methods.md#cluster).
+
+Your editor and [the API site](../README.md#reference) show every option with its type. This page omits low-level parts, such as the simulator, the HTTP transport, listeners and codecs,
+small calls that a guide describes, and the options for tests: \`clock\`, \`random\` and \`seed\`.`;
 
 /** The index at the top of the page: the calls that a reader looks for first, by area. */
 const INDEX = {
   Members: ['startCluster', 'createCluster', 'createCluster timing', 'createCluster limits', 'withShutdown'],
-  Services: ['defineRequest', 'createGroup', 'createRing', 'gossipV1'],
+  Services: ['createGroup', 'createRing'],
   Browsers: ['startServer', 'createGateway', 'createGateway limits', 'connect', 'createChannels'],
   'State and work': ['createStore', 'createLocks', 'createElection', 'createQuorum', 'once'],
-  Transports: ['socketTransport', 'httpTransport', 'webSocketTransport'],
-  Tests: ['createTestCluster', 'createSimulation'],
+  Transports: ['socketTransport', 'webSocketTransport'],
 };
+
+/** Sections that the page leaves to the docstrings and the API site. Their defaults are still checked. */
+const OMITTED = [
+  // Low-level parts, which few applications call.
+  /^(createSimulation|Simulation\.|MemoryNetwork\.|Quorum\.|Locks\.recover$|Election\.changeVoters$)/,
+  /^(httpTransport|httpListener|webSocketListener|systemResolver|msgpack|parseKeys|watchKeyFile|sharedTabs)$/,
+  // A guide describes each of their options.
+  /^(defineRequest|GossipProvider|createAdapter|Exposed(Request|Store|Locks|Election|Metadata))$/,
+  /^(createTestCluster$|TestCluster\.)/,
+  /^(createDataGroup|DataGroup\..*|gossipV1|voterFile|useMembers|Streams\.(resume|cancel))$/,
+];
+
+/** Options that only tests pass. The page omits them too. */
+const FOR_TESTS = ['clock', 'random', 'seed'];
 
 /** Interfaces that a plug-in implements, and that applications do not call. */
 const PLUG_INS = /Transport$|^BunServer$/;
@@ -196,16 +212,17 @@ function typeOf(node) {
 function optionsTable(fields) {
   const row = ({ name, node, isRequired, section }) => {
     const { stated, rest } = splitDefault(docOf(node));
+    const type = section ? `[object](#${anchor(section.title)})` : typeOf(node);
     return [
-      code(name),
-      section ? `[object](#${anchor(section.title)})` : typeOf(node),
+      // A type of one word, such as `number` or `Codec`, adds nothing to the description.
+      /^`\w+`$/.test(type) ? code(name) : `${code(name)}: ${type}`,
       stated.replace(ORIGIN, '') || (isRequired ? '*required*' : ''),
       rest,
     ];
   };
-  const rows = [['option', 'type', 'default', 'description'], ...fields.map(row)];
-  const hasDefaults = rows.slice(1).some(([, , stated]) => stated);
-  const [head, ...body] = hasDefaults ? rows : rows.map((cells) => cells.toSpliced(2, 1));
+  const rows = [['option', 'default', 'description'], ...fields.map(row)];
+  const hasDefaults = rows.slice(1).some(([, stated]) => stated);
+  const [head, ...body] = hasDefaults ? rows : rows.map((cells) => cells.toSpliced(1, 1));
   return table(head, body);
 }
 
@@ -287,9 +304,31 @@ function checkRepeated({ title, fields }, sections) {
   });
 }
 
+/**
+ * The sections that the page shows, without the options for tests.
+ * @param {Section[]} sections
+ */
+function shownOf(sections) {
+  const isShown = (name) => !FOR_TESTS.includes(name);
+  const isOmitted = (title) => OMITTED.some((titles) => titles.test(title));
+  const shownIn = (fields) => fields.filter(({ name }) => isShown(name));
+  return sections
+    .filter(({ title }) => !isOmitted(title))
+    .map((section) => ({
+      ...section,
+      fields: shownIn(section.fields),
+      own: shownIn(section.own),
+      also: new Set([...section.also].filter((call) => !isOmitted(call))),
+      shared: new Map(
+        [...section.shared].flatMap(([home, names]) => (names.some(isShown) ? [[home, names.filter(isShown)]] : [])),
+      ),
+    }));
+}
+
 /** @returns the page, the anchor for each call, and each default in a docstring that the code does not confirm. */
 export function optionsPage(api) {
   const sections = sectionsOf(api);
+  const shown = shownOf(sections);
   const presets = api.entries.flatMap(({ exports }) => exports).find(({ name }) => name === 'PRESETS');
   const render = (section) => {
     const { title, own, summary, also } = section;
@@ -300,7 +339,7 @@ export function optionsPage(api) {
         (title.endsWith(' timing')
           ? timingTable(own, evaluate(api.checker, presets.symbol.valueDeclaration.initializer))
           : optionsTable(own)),
-      sharedText(section, sections),
+      sharedText(section, shown),
       also.size > 0 && `The same options apply to ${listOf([...also].map(code))}.`,
     ];
   };
@@ -309,7 +348,7 @@ export function optionsPage(api) {
     Object.entries(INDEX).map(([area, titles]) => [area, titles.map(linkTo).join(', ')]),
   );
   const body = api.entries.flatMap((entry) => {
-    const own = sections.filter(({ path }) => path === entry.path);
+    const own = shown.filter(({ path }) => path === entry.path);
     return own.length > 0
       ? [`## ${code(entry.path)}`, ...own.flatMap(render), ...fixedLimits(api.checker, entry, sections)]
       : [];
@@ -323,6 +362,10 @@ export function optionsPage(api) {
     }),
   );
   problems.push(...sections.flatMap((section) => checkRepeated(section, sections)));
-  const anchors = new Map(sections.flatMap(({ title, also }) => [title, ...also].map((call) => [call, anchor(title)])));
+  for (const { title, shared } of shown) {
+    const lost = [...shared.keys()].filter((home) => !shown.some((other) => other.title === home));
+    problems.push(...lost.map((home) => `${title} takes options from ${home}; remove that from OMITTED`));
+  }
+  const anchors = new Map(shown.flatMap(({ title, also }) => [title, ...also].map((call) => [call, anchor(title)])));
   return { page: [INTRO, index, ...body].filter(Boolean).join('\n\n'), anchors, problems };
 }
