@@ -8,7 +8,7 @@ Names that end in \`Ms\` are milliseconds, and sizes are bytes. An invalid optio
 The [production guide](../operate/production.md) describes the environment variables.
 The options of \`cluster.send\`, \`broadcast\` and \`request\` are described with [those methods](methods.md#cluster).
 
-Your editor and [the API site](../README.md#reference) show every option with its type. This page omits low-level parts, such as the simulator, the HTTP transport, listeners and codecs,
+Your editor and [the API site](../README.md#reference) show every option with its type. This page omits low-level parts, such as the simulator,
 small calls that a guide describes, and the options for tests: \`clock\`, \`random\` and \`seed\`.`;
 
 /** The index at the top of the page: the calls that a reader looks for first, by area. */
@@ -17,14 +17,13 @@ const INDEX = {
   Services: ['createGroup', 'createRing'],
   Browsers: ['startServer', 'createGateway', 'createGateway limits', 'connect', 'createChannels'],
   'State and work': ['createStore', 'createLocks', 'createElection', 'createQuorum', 'once'],
-  Transports: ['socketTransport', 'webSocketTransport'],
+  Transports: ['socketTransport', 'httpTransport', 'webSocketTransport'],
 };
 
 /** Sections that the page leaves to the docstrings and the API site. Their defaults are still checked. */
 const OMITTED = [
   // Low-level parts, which few applications call.
   /^(createSimulation|Simulation\.|MemoryNetwork\.|Quorum\.|Locks\.recover$|Election\.changeVoters$)/,
-  /^(httpTransport|httpListener|webSocketListener|systemResolver|msgpack|parseKeys|watchKeyFile|sharedTabs)$/,
   // A guide describes each of their options.
   /^(defineRequest|GossipProvider|createAdapter|Exposed(Request|Store|Locks|Election|Metadata))$/,
   /^(createTestCluster$|TestCluster\.)/,
