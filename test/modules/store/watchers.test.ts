@@ -53,3 +53,12 @@ test('stopping a prefix leaves others of its length', () => {
   watchers.notify(change, readOnly);
   expect(calls).toEqual(['a', 'ab']);
 });
+
+test("a watcher cannot change the store's own value", () => {
+  const watchers = new Watchers(() => {});
+  const value = { bytes: Uint8Array.of(1) };
+  const seen: number[] = [];
+  watchers.add('ab', undefined, (given) => seen.push(...(given.value as typeof value).bytes.fill(2)));
+  watchers.notify({ ...change, value }, readOnly);
+  expect([seen, [...value.bytes]]).toEqual([[2], [1]]);
+});
