@@ -38,8 +38,8 @@ export type SizeCheck = (bytesMin: number) => void;
 /** An `encode` that calls a {@link SizeCheck}. */
 export type CheckedEncode = (value: unknown, checkSize?: SizeCheck) => Uint8Array;
 
-/** The `encode` of a built-in codec. `checked` is on the function, so that only our own encoders get a second argument. */
-export type BuiltInEncode = Codec['encode'] & { readonly checked?: CheckedEncode };
+/** By the `encode` of each built-in codec. Any other function is called as it is, and gets no second argument. */
+export const CHECKED_ENCODES = /* @__PURE__ */ new WeakMap<Codec['encode'], CheckedEncode>();
 
 /** The default limit on nested arrays and objects, equal to the default of `limits.depthMax`. */
 export const DEPTH_MAX = 64;
