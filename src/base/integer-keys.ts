@@ -11,6 +11,14 @@ export function isDigit(code: number): boolean {
  */
 export function makeSparse(map: Record<string, unknown>): void {
   const FAR_INDEX = 2 ** 30;
+  if (Object.hasOwn(map, FAR_INDEX)) return;
   map[FAR_INDEX] = 0;
   delete map[FAR_INDEX];
+}
+
+/** `Object.fromEntries` for an object that is kept. Array indexes are listed first, and have at most ten digits. */
+export function compactObject(entries: readonly (readonly [string, unknown])[]): Record<string, unknown> {
+  const map = Object.fromEntries(entries);
+  if (/^\d{1,10}$/.test(entries[0]?.[0] ?? '')) makeSparse(map);
+  return map;
 }

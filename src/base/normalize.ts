@@ -3,7 +3,7 @@
  * is the same at the member that writes it and at those that receive it.
  */
 import { GossipError } from './errors.js';
-import { makeSparse } from './integer-keys.js';
+import { compactObject } from './integer-keys.js';
 import { applyToJson, classOf, isBytes } from './values.js';
 
 /** Options of {@link normalizeValue}. */
@@ -105,15 +105,12 @@ export function normalizeValue(value: unknown, options: NormalizeOptions): unkno
     // Records share their property names. A larger object is a dictionary, which has its own.
     const keyOverhead = entries.length <= RECORD_KEYS_MAX ? MEMORY.key : MEMORY.dictionaryKey;
     // Assigning the keys is faster, but an object with 20 of them would take five times the memory.
-    const map = Object.fromEntries(
+    return compactObject(
       entries.map(([key, item]) => {
         if (key === '__proto__') throw refuse('the key __proto__');
         return [text(key, keyOverhead), copy(item, levels - 1)];
       }),
     );
-    // Integer keys are listed first.
-    if (/^\d+$/.test(entries[0]?.[0] ?? '')) makeSparse(map);
-    return map;
   };
   return copy(applyToJson(value), depthMax);
 }

@@ -2,6 +2,7 @@
  * Protects shared values from changes by the application. Arrays and maps are deeply frozen. Bytes and dates cannot be
  * frozen, so the reader of a value that contains them gets a copy, and a fresh one after modifying it.
  */
+import { compactObject } from './integer-keys.js';
 
 /** A copy, and each of its mutable parts paired with the original. */
 type Copy = readonly [value: unknown, parts: (readonly [copy: Changeable, original: Changeable])[]];
@@ -49,5 +50,5 @@ function frozen(value: unknown, parts: Copy[1]): unknown {
   const before = parts.length;
   const entries = Object.entries(value).map(([key, item]) => [key, frozen(item, parts)] as const);
   if (parts.length === before) return Object.freeze(value);
-  return Object.freeze(isList ? entries.map(([, item]) => item) : Object.fromEntries(entries));
+  return Object.freeze(isList ? entries.map(([, item]) => item) : compactObject(entries));
 }

@@ -76,6 +76,7 @@ const WRITES: Record<string, (store: Store, i: number) => unknown> = {
       many((at) => ({ [`${i}-${at}`]: 1 })),
     ),
   'integer keys': (store, i) => store.set(`${i}`, { 1000: 1 }),
+  'integer keys and dates that were read': (store, i) => [store.set(`${i}`, { 1000: new Date(0) }), store.get(`${i}`)],
   'set elements': (store, i) => store.setOf<number>('set').add(i),
   counters: (store, i) => store.counter(`${i}`).increment(),
 };
@@ -88,8 +89,8 @@ test.each(Object.entries(WRITES))('bytesMax bounds a store full of %s', async (n
     }).toThrow(code('ERR_OVERLOADED', /the store is full/));
     await h.clock.advance(100);
   });
-  // Each distinct property name also costs the engine a hidden class.
-  expect(retained).toBeLessThan((name === 'distinct property names' ? 3 : 1.6) * BYTES_MAX);
+  // Each distinct property name also costs the engine a hidden class. Reading a date keeps a copy of its value.
+  expect(retained).toBeLessThan((/^distinct|were read$/.test(name) ? 3 : 1.6) * BYTES_MAX);
 });
 
 test('bytesMax bounds the writes that wait for acks', async () => {
