@@ -126,11 +126,21 @@ async function besideWorker() {
   return { locks, runs };
 }
 
-test('a replica that leaves claims the rest at once', async () => {
+test('a replica that leaves quickly claims the rest at once', async () => {
   const { locks, runs } = await besideWorker();
   await pass(5);
   await Promise.all([locks.cluster.leave({ timeoutMs: 200 }), pass(9000)]);
   expect(runs).toHaveLength(100);
+});
+
+test('a replica that leaves in good time keeps to its share', async () => {
+  const { all } = await replicas([1, 20]);
+  const runs: Locks[] = [];
+  for (const by of all) for (const job of range(200)) once(by, `${job}`, '25 0 0 * * *', () => runs.push(by));
+  await pass(DUE_MS + 4 - Date.now());
+  await Promise.all([all[0]?.cluster.leave(), pass(9000)]);
+  expect(runs).toHaveLength(200);
+  expect(runs.filter((by) => by === all[0]).length).toBeLessThanOrEqual(100);
 });
 
 test('a share of failed claims does not block the rest', async () => {
