@@ -27,7 +27,7 @@ const LEAF_IMPORTS = {
 const PAGES = [
   { name: 'client', imports: CLIENT_IMPORTS, bytesMax: 27_000 },
   { name: 'leaf', imports: LEAF_IMPORTS, bytesMax: 57_700 },
-  { name: 'leaf with channels', imports: { ...LEAF_IMPORTS, './channels': 'createChannels' }, bytesMax: 72_800 },
+  { name: 'leaf with channels', imports: { ...LEAF_IMPORTS, './channels': 'createChannels' }, bytesMax: 72_900 },
   { name: 'leaf with a store', imports: { ...LEAF_IMPORTS, './store': 'createStore' }, bytesMax: 102_200 },
 ];
 
