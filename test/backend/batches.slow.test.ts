@@ -121,14 +121,15 @@ async function besideWorker() {
   await world.start();
   const [locks] = (await replicas([1])).all as [Locks];
   const runs: number[] = [];
-  for (const job of range(100)) once(locks, `${job}`, '25 0 0 * * *', () => runs.push(job));
+  const jobs = range(100).map((job) => once(locks, `${job}`, '25 0 0 * * *', () => runs.push(job)));
   await pass(DUE_MS - 1 - Date.now());
-  return { locks, runs };
+  return { locks, runs, jobs };
 }
 
-test('a replica that leaves quickly claims the rest at once', async () => {
-  const { locks, runs } = await besideWorker();
+test.each([false, true])('a short leave claims the rest at once, closed: %s', async (isClosed) => {
+  const { locks, runs, jobs } = await besideWorker();
   await pass(5);
+  if (isClosed) for (const job of jobs) void job.close();
   await Promise.all([locks.cluster.leave({ timeoutMs: 200 }), pass(9000)]);
   expect(runs).toHaveLength(100);
 });
