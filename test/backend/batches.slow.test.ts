@@ -134,6 +134,13 @@ test.each([false, true])('a short leave claims the rest at once, closed: %s', as
   expect(runs).toHaveLength(100);
 });
 
+test('a short leave before the timers fire claims all jobs', async () => {
+  const { locks, runs } = await besideWorker();
+  vi.setSystemTime(DUE_MS + 1);
+  await Promise.all([locks.cluster.leave({ timeoutMs: 200 }), pass(9000)]);
+  expect(runs).toHaveLength(100);
+});
+
 test('a replica that leaves in good time keeps to its share', async () => {
   const { all } = await replicas([1, 20]);
   const runs: Locks[] = [];
