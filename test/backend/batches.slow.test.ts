@@ -161,3 +161,21 @@ test('a share of failed claims does not block the rest', async () => {
   await pass(100);
   expect(claim).toHaveBeenCalledTimes(100);
 });
+
+test('the next replica catches up what a pause has left', async () => {
+  await world.start();
+  const [locks] = (await replicas([1])).all as [Locks];
+  // A schedule that has never fired is not caught up.
+  const secondMs = DUE_MS + 60_000;
+  const runs: number[] = [];
+  const schedule = (on: Locks) => {
+    for (const job of range(100)) once(on, `${job}`, '25 * * * * *', ({ at }) => +at === secondMs && runs.push(job));
+  };
+  schedule(locks);
+  await pass(secondMs + 100 - Date.now());
+  await Promise.all([locks.close(), pass(5000)]);
+  expect(runs).toHaveLength(50);
+  schedule(await createLocks(await world.start({ latencyMs: 1 })));
+  await pass(40_000);
+  expect(runs.sort((a, b) => a - b)).toEqual(range(100));
+});
