@@ -134,3 +134,12 @@ test.each<[GatewayOptions['expose'] & {}, boolean]>([
   expect(one.member(two.id) !== undefined).toBe(sees);
   expect(warnings()).toEqual([]);
 });
+
+test('a single server counts the broadcasts of its leaves', async () => {
+  const { test, server, gateway } = await start({ authorize, expose: [{ message: chat, broadcast: true }] });
+  const leaf = await test.addLeaf(gateway);
+  await leaf.join();
+  leaf.broadcast(chat, 'hello');
+  await test.advance(1000);
+  expect(server.stats().broadcastsReceived).toBe(1);
+});

@@ -63,7 +63,7 @@ test('Go peers among members', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 76b9da2b0ddd9035, told a86a9e98, counters 899041ce"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 76b9da2b0ddd9035, told a86a9e98, counters 69a9b312"`);
 });
 
 test('leaves whose gateway dies', () => {
@@ -75,5 +75,5 @@ test('leaves whose gateway dies', () => {
   }
   sim.crash(1);
   sim.run(10_000);
-  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 3b71e217cac224f2, told f8336e56, counters 0335e9c1"`);
+  expect(fingerprint(sim)).toMatchInlineSnapshot(`"frames 3b71e217cac224f2, told f8336e56, counters 26297133"`);
 });
