@@ -3,7 +3,6 @@ package main
 
 import (
 	"github.com/paularlott/gossip"
-	"github.com/paularlott/gossip/codec"
 	"isogossip.test/bench/contract"
 )
 
@@ -12,7 +11,6 @@ const messageType = gossip.UserMsg + 1
 func member(port int, join []int) error {
 	config := gossip.DefaultConfig()
 	config.BindAddr = contract.Address(port)
-	config.MsgCodec = codec.NewShamatonMsgpackCodec()
 	config.Transport = gossip.NewSocketTransport(config)
 	cluster, err := gossip.NewCluster(config)
 	if err != nil {
