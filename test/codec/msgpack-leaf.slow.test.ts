@@ -2,6 +2,7 @@
 import { decode, encode } from '@msgpack/msgpack';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { CHECKED_ENCODES } from '../../src/codec/codec.js';
 import { msgpack } from '../../src/codec/msgpack.js';
 import { leafMsgpack } from '../../src/codec/msgpack-leaf.js';
 import { tries } from '../support/effort.js';
@@ -50,4 +51,16 @@ test('accepts and rejects the same damaged input', async () => {
     expect(outcome(() => leaf.decode(bytes))).toEqual(outcome(() => full.decode(bytes)));
   };
   await fc.assert(fc.property(changes, check), { numRuns: tries(20_000) });
+});
+
+test.each([
+  ['bytes', new Uint8Array(1e6)],
+  ['a string', 'x'.repeat(1e6)],
+  ['an array', new Array(1e6)],
+])('both codecs check the size of %s before they finish', (_, value) => {
+  const checkSize = (bytes: number) => {
+    if (bytes > 100_000) throw new Error('too large');
+  };
+  for (const { encode } of [msgpack(), leafMsgpack()])
+    expect(() => CHECKED_ENCODES.get(encode)?.(value, checkSize)).toThrow(/too large/);
 });

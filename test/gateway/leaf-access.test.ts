@@ -173,3 +173,15 @@ test('a leaf with a policy learns that a member was removed', async () => {
   world.a.forget(other.leaf.id);
   await world.h.until(() => !one.leaf.member(other.leaf.id), 1000);
 });
+
+test('a leaf with another protocol version is refused', async () => {
+  const w = await gatewayWorld();
+  expect((await w.client({ protocolVersion: 2 })).bye).toContain('incompatible protocol version');
+});
+
+test('a full cluster refuses a leaf', async () => {
+  const w = await gatewayWorld({}, { limits: { membersMax: 2 } });
+  for (let at = 0; at < 2; at++) await (await w.leaf()).join();
+  await w.h.clock.advance(1000);
+  expect((await w.client()).bye).toContain('the cluster is full');
+});

@@ -95,3 +95,15 @@ test('a restarted leaf gets its id soon after its predecessor dies', async () =>
   await world.h.until(() => leaf.status === 'connected', 12_000);
   expect(world.a.stats().leavesRefused).toBeGreaterThan(2);
 });
+
+test.each(['the same id', 'a new id'])('a page that omits its first user keeps it, with %s', async (kind) => {
+  const authorize = ({ ticket }: { ticket: string }) => ({
+    user: ticket,
+    id: ticket === 'ben' && kind === 'a new id' ? uuidV7() : ID,
+  });
+  const w = await gatewayWorld({ authorize });
+  await (await w.leaf('ada')).join();
+  await w.h.clock.advance(1000);
+  const ben = await w.client({ id: ID, via: w.a.id, version: 1000n }, { ticket: 'ben' });
+  expect(ben.bye).toContain('another user');
+});

@@ -158,6 +158,17 @@ test.each([0, 1])('after a login at gateway %i, everyone sees the new sender', a
   expect(users).toEqual(members.map(() => 'ben'));
 });
 
+test('a withheld inbox is reported as missed time', async () => {
+  const { w, leaf, route, logIn, cluster, seen } = await start('guest');
+  leaf.on('resumed', ({ missedMs }) => seen.push(missedMs > 0 ? 'MISSED' : 'complete'));
+  route.socket.hold();
+  await w.wait(cluster.send(leaf.id, chat, 'for the guest'));
+  await w.h.clock.advance(20);
+  await w.wait(logIn('ben'));
+  await w.h.clock.advance(6000);
+  expect(seen).toEqual(['MISSED']);
+});
+
 test("an interrupted login gets nothing from the former user's inbox", async () => {
   const { w, leaf, route, logIn, cluster, seen } = await start('guest');
   cluster.handle(defineRequest('secret'), () => 'for the guest');

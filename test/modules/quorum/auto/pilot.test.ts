@@ -86,3 +86,27 @@ test('a draining member that misses the leader asks the newest replicas', () => 
   expect(miss(30)).toEqual(['leader', ...'cdefg']);
   expect(miss(40)).toEqual([]);
 });
+
+test.each([false, true])('a promise to a founder outdates a response: %s', (hasPromised) => {
+  const options = { name: 'new', quorumName: 'jobs', boot: 'b', tag: 'api', expect: 3, isCandidate: true };
+  const pilot = new Pilot(
+    {
+      ...options,
+      leaseMs: LEASE_MS,
+      random: () => 0.5,
+      wallMs: () => 0,
+      tagged: () => ['leader', 'founder'],
+      hasSeeds: () => true,
+      replica: () => undefined,
+      snapshot: () => null,
+      longestMs: () => LEASE_MS,
+    },
+    0,
+  );
+  const status = pilot.status(0);
+  const request: RequestEffect = { type: 'ask', to: 'leader', atMs: 0, promises: 0, leaving: false };
+  pilot.handle({ type: 'request', from: 'founder', status: { ...status, founding: hasPromised } }, 1);
+  const origin = { id: 'o', root: 'o', generation: 0, since: 1 };
+  pilot.handle({ type: 'reply', request, reply: { ...status, origin, term: 2, leader: 'leader' } }, 2);
+  expect(pilot.origin).toEqual(hasPromised ? undefined : origin);
+});
