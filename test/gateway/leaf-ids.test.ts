@@ -1,8 +1,9 @@
 /** A leaf keeps its id across connections, and no other leaf can take the id or its messages. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { uuidV7 } from '../../src/cluster/uuid.js';
-import { defineMessage } from '../../src/index.js';
+import { defineMessage, defineRequest } from '../../src/index.js';
 import { code } from '../support/cluster-harness.js';
+import { PairSocket } from '../support/socket-pair.js';
 import { gatewayWorld } from './world.js';
 
 const chat = defineMessage<string>(129);
@@ -106,4 +107,39 @@ test.each(['the same id', 'a new id'])('a page that omits its first user keeps i
   await w.h.clock.advance(1000);
   const ben = await w.client({ id: ID, via: w.a.id, version: 1000n }, { ticket: 'ben' });
   expect(ben.bye).toContain('another user');
+});
+
+test.each([
+  ['ada', true],
+  ['ben', false],
+])('%s takes over a live id without repeating requests', async (user, isSameUser) => {
+  const w = await gatewayWorld({ authorize: ({ ticket }) => ({ user: ticket, id: ID }) });
+  const { send } = PairSocket.prototype;
+  const delay = vi.spyOn(PairSocket.prototype, 'send').mockImplementation(function (this: PairSocket, data) {
+    const copy = data.slice();
+    w.h.clock.schedule(50, () => send.call(this, copy));
+  });
+  onTestFinished(() => delay.mockRestore());
+  const job = defineRequest<number, void>('job');
+  const open = async (ticket: string) => {
+    const tab = await w.leaf(ticket);
+    const [heard, ran] = [new Set<string>(), new Set<number>()];
+    tab.leaf.on(chat, ({ data }) => heard.add(data));
+    tab.leaf.handle(job, ({ data }) => void ran.add(data));
+    return { ...tab, heard, ran };
+  };
+  const first = await open('ada');
+  await first.join();
+  await w.h.clock.advance(7000);
+  const second = await open(user);
+  second.link.to = w.gateways[1];
+  for (let at = 0; at < 20; at++) {
+    w.a.send(ID, chat, `${at}`).catch(() => {});
+    w.a.request(ID, job, at).catch(() => {});
+    await w.h.clock.advance(20);
+  }
+  await w.h.clock.advance(500);
+  expect([first.ran.size > 0, second.ran.size > 0]).toEqual([true, true]);
+  expect([...first.ran].filter((one) => second.ran.has(one))).toEqual([]);
+  expect([...first.heard].some((one) => second.heard.has(one))).toBe(isSameUser);
 });

@@ -1,6 +1,7 @@
 /** The limits of leaves' inboxes, for each leaf and for the whole gateway. */
 import { expect, test } from 'vitest';
 import { LeafInbox } from '../../../src/protocol/leaf-host/inbox.js';
+import { InboxTransfer } from '../../../src/protocol/leaf-host/inbox-transfer.js';
 import { idOf, oneCore } from '../../support/one-core.js';
 
 const MIB = 1024 * 1024;
@@ -72,6 +73,16 @@ test('a successor gets only responses to its own requests', () => {
   const filters = (type: 'reply' | 'message', messageId: bigint) =>
     inbox.isForPredecessor({ ...packet, type, messageId });
   expect([filters('reply', 5n), filters('reply', 15n), filters('message', 15n)]).toEqual([true, false, true]);
+});
+
+test.each([false, true])('messages since the welcome are withheld from a successor: %s', (isSuccessor) => {
+  const [inbox] = setUp().inboxes(1) as [LeafInbox];
+  inbox.welcomeId = 10n;
+  const ignore = () => {};
+  const transfers = new InboxTransfer({ schedule: ignore } as never, new Map(), ignore, ignore);
+  transfers.expect({ id: idOf(1), attachedMs: 0, inbox, sees: undefined, isSuccessor }, idOf(3), 0, 20n);
+  const packet = { type: 'message', from: idOf(2), to: idOf(1), messageType: 128, payload: new Uint8Array() } as const;
+  expect([5n, 15n].map((messageId) => inbox.isForPredecessor({ ...packet, messageId }))).toEqual([true, isSuccessor]);
 });
 
 /** Lets an inbox expire with these messages. */
