@@ -106,8 +106,10 @@ async function run(change: GatewayInput, seed: number): Promise<void> {
   const settle = async () => {
     for (let s = 0; s < 400 && outcomes.some(({ result }) => result === 'pending'); s++) await w.h.clock.advance(1000);
   };
+  const lastCallMs = w.h.clock.now();
   await settle();
-  await w.h.clock.advance(30_000);
+  // The store's responses have queued behind those calls, and need up to half as long again at the lowest rate.
+  await w.h.clock.advance(Math.max(30_000, (w.h.clock.now() - lastCallMs) / 2));
 
   // Afterwards, small calls work, and the connections are quiet.
   const [first, settled] = [outcomes.length, connections()];

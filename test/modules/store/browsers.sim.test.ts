@@ -137,8 +137,9 @@ seeded()('tabs lose no write, revive no key and leak no data', 10, async (seed) 
     expectNoLeak();
   }
 
+  // An open tab of the other browser could upload offline writes, which a new tab gets only at its next comparison.
+  for (const browser of browsers) await closeAll(browser);
   for (const browser of browsers) {
-    await closeAll(browser);
     for (const user of users) {
       Object.assign(browser, { user, isOnline: true });
       await load(browser, undefined);
