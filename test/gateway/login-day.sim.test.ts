@@ -1,5 +1,5 @@
 /** A tab that stays open for a day, with hourly checks of its login and a database outage. `CI=1` runs the whole day. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { createChannels } from '../../src/modules/channel/index.js';
 import { createStreams } from '../../src/modules/streams/index.js';
 import { tries } from '../support/effort.js';
@@ -8,6 +8,9 @@ import { chat, HOUR, KINDS, MINUTE, start, ticks, whoAmI } from './login-check-w
 const STEP_MS = 20_000;
 const STEPS = (tries(24, 4) * HOUR) / STEP_MS;
 const range = (length: number) => Array.from({ length }, (_, at) => String(at));
+
+// A whole day computes for minutes, and the soak runs four tests on two cores.
+vi.setConfig({ testTimeout: 900_000 });
 
 test.each(KINDS.flatMap((kind) => [[kind, 'cookie'] as const, [kind, 'ticket'] as const]))(
   'a %s with a lasting %s notices nothing in a day',

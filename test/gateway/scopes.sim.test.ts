@@ -281,5 +281,8 @@ async function run(seed: number, isCareless = false): Promise<void> {
   expect(tabs.filter(({ browser }) => browser.status !== 'connected')).toEqual([]);
 }
 
-seeded()('no browser receives a byte of another scope', 5, run);
-seeded()('nor does one with careless names and broadcasts', 5, (seed) => run(seed, true));
+// Five seeds take three minutes in the soak, which runs four tests on two cores.
+const TIMEOUT_MS = 600_000;
+
+seeded()('no browser receives a byte of another scope', 5, run, TIMEOUT_MS);
+seeded()('nor does one with careless names and broadcasts', 5, (seed) => run(seed, true), TIMEOUT_MS);
