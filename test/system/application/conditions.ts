@@ -69,12 +69,17 @@ export function crash(app: Application, victim: Process, how: 'kill' | 'powerOff
   victim[how]();
 }
 
-/** SIGTERM. The process exits when `leave()` resolves, or is killed after `killAfterMs`. */
+/** SIGTERM. The process exits when `leave()` settles, or is killed after `killAfterMs`. */
 export async function leave(app: Application, victim: Server, killAfterMs = 30_000): Promise<void> {
   app.log(`${victim.name} leaves`);
   victim.isStopping = true;
   app.world.time.at(app.nowMs + killAfterMs, () => victim.isRunning && crash(app, victim));
-  await victim.run(() => victim.cluster.leave());
+  await victim.run(() =>
+    victim.cluster.leave().catch((error) => {
+      // During an outage of the backend, it reports the writes that were never confirmed.
+      if (error?.code !== 'ERR_STORAGE' || !error.message.includes('cannot use the backend')) throw error;
+    }),
+  );
   victim.kill();
 }
 
