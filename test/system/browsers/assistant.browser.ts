@@ -9,6 +9,10 @@ import { browsers } from './site.js';
 const until = (check: () => unknown) => vi.waitFor(check, { timeout: 30_000, interval: 50 });
 
 const MARKUP = '<img src=x onerror=alert(1)>';
+/** An answer repeats its question, and takes 60 ms for each word. These must outlast a slow machine's reload. */
+const WORD = ' *';
+const LONG_MARKUP = MARKUP + WORD.repeat(900);
+const GATEWAY = `Gateway?${WORD.repeat(100)}`;
 const ports = [await freePort(), await freePort()] as const;
 const pageErrors: Error[] = [];
 /** The port of each page's latest WebSocket. */
@@ -38,7 +42,7 @@ async function submit(page: Page, prompt: string): Promise<void> {
 /** Asks in the first tab, and waits until both tabs are in the middle of the answer. */
 async function ask(prompt: string): Promise<void> {
   await submit(first, prompt);
-  for (const page of [first, second]) await shows(page, 'answer', prompt);
+  for (const page of [first, second]) await shows(page, 'answer', prompt.replaceAll(WORD, ''));
   expect(await textOf(second, 'status')).toBe('Answering…');
 }
 
@@ -66,11 +70,11 @@ afterAll(async () => {
 });
 
 test('a running answer goes on after a reload, as text', async () => {
-  await ask(MARKUP);
+  await ask(LONG_MARKUP);
   await first.reload();
   await shows(first, 'answer', MARKUP);
-  expect([await textOf(first, 'question'), await textOf(first, 'status')]).toEqual([MARKUP, 'Answering…']);
-  await shows(first, 'answer', standInText(MARKUP).slice(0, (await textOf(first, 'answer')).length + 1));
+  expect([await textOf(first, 'question'), await textOf(first, 'status')]).toEqual([LONG_MARKUP, 'Answering…']);
+  await shows(first, 'answer', standInText(LONG_MARKUP).slice(0, (await textOf(first, 'answer')).length + 1));
   for (const page of [first, second]) expect(await page.locator('img').count()).toBe(0);
 });
 
@@ -78,7 +82,7 @@ test('stop in one tab marks the answer incomplete in all', async () => {
   await second.getByRole('button', { name: 'Stop' }).click();
   for (const page of [first, second]) await shows(page, 'status', 'Incomplete: you stopped');
   const text = await textOf(first, 'answer');
-  expect(standInText(MARKUP).slice(0, -1)).toContain(text);
+  expect(standInText(LONG_MARKUP).slice(0, -1)).toContain(text);
   await second.reload();
   await shows(second, 'status', 'Incomplete: you stopped');
   expect(await textOf(second, 'answer')).toBe(text);
@@ -88,7 +92,7 @@ test('another user sees only an answer of their own', async () => {
   expect([await textOf(stranger, 'question'), await textOf(stranger, 'answer')]).toEqual(['', '']);
   await submit(stranger, 'Mine?');
   await shows(stranger, 'answer', 'Mine?');
-  for (const page of [first, second]) expect(await textOf(page, 'question')).toBe(MARKUP);
+  for (const page of [first, second]) expect(await textOf(page, 'question')).toBe(LONG_MARKUP);
 });
 
 test('a blank question is refused with the reason', async () => {
@@ -97,13 +101,13 @@ test('a blank question is refused with the reason', async () => {
 });
 
 test('a killed gateway loses and repeats no token', async () => {
-  await ask('Gateway?');
+  await ask(GATEWAY);
   expect([gateways.get(first), gateways.get(second)]).toEqual(ports);
   kill(ports[1]);
   expect(await textOf(second, 'status')).toBe('Answering…');
   for (const page of [first, second]) {
     await shows(page, 'status', 'Complete');
-    expect(await textOf(page, 'answer')).toBe(standInText('Gateway?'));
+    expect(await textOf(page, 'answer')).toBe(standInText(GATEWAY));
   }
   expect(await textOf(stranger, 'question')).toBe('Mine?');
 });
@@ -111,7 +115,7 @@ test('a killed gateway loses and repeats no token', async () => {
 test("a killed producer's answer is incomplete, and asking works", async () => {
   await isReady(ports[1]);
   await second.reload();
-  await ask('Producer?');
+  await ask(`Producer?${WORD.repeat(900)}`);
   kill(ports[0]);
   for (const page of [first, second]) {
     await shows(page, 'status', 'Incomplete');
