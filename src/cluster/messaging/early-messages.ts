@@ -8,8 +8,8 @@ import { HANDLER_CALL_BYTES } from '../../base/memory-costs.js';
 import type { TypeKey } from '../../messages/message-types.js';
 
 /**
- * How long messages are kept, from the start and again from the first contact. Source: guess, a slow database
- * connection.
+ * How long messages are kept: from the start, and again from the first contact and from a store's opening.
+ * Source: guess, a slow database connection.
  */
 const KEEP_MS = 10_000;
 /** Source: the size of the backlog, which takes them next. */
@@ -24,6 +24,8 @@ export interface EarlyMessage {
 }
 
 export class EarlyMessages {
+  /** Present while a store opens, which keeps the period from ending: the types of broadcasts without a handler. */
+  missed: Set<TypeKey> | undefined;
   #kept: EarlyMessage[] = [];
   readonly #types = new Set<TypeKey>();
   #bytes = 0;
@@ -50,13 +52,17 @@ export class EarlyMessages {
 
   /** Called when another member is discovered. The first call restarts the period, because a join may be slow. */
   met(): void {
-    if (!this.#hasMet) this.#untilMs = this.clock.now() + KEEP_MS;
+    if (!this.#hasMet) this.restart();
     this.#hasMet = true;
+  }
+
+  restart(): void {
+    this.#untilMs = this.clock.now() + KEEP_MS;
   }
 
   /** Whether a message of this size can be kept now. */
   hasRoom(bytes: number): boolean {
-    return this.clock.now() < this.#untilMs && this.#bytes + bytes + HANDLER_CALL_BYTES <= BYTES_MAX;
+    return this.#leftMs() > 0 && this.#bytes + bytes + HANDLER_CALL_BYTES <= BYTES_MAX;
   }
 
   keep(message: EarlyMessage): void {
@@ -84,8 +90,12 @@ export class EarlyMessages {
     if (!this.isEmpty) this.discarded(this.take(() => true));
   }
 
+  #leftMs(): number {
+    return this.missed ? KEEP_MS : this.#untilMs - this.clock.now();
+  }
+
   #expire(): void {
-    const leftMs = this.#untilMs - this.clock.now();
+    const leftMs = this.#leftMs();
     if (leftMs > 0) this.#cancelTimer = this.clock.schedule(leftMs, () => this.#expire());
     else this.clear();
   }
