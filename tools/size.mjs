@@ -26,9 +26,9 @@ const LEAF_IMPORTS = {
 /** What each page imports from each subpath, and its limit, gzipped and with its libraries. */
 const PAGES = [
   { name: 'client', imports: CLIENT_IMPORTS, bytesMax: 27_000 },
-  { name: 'leaf', imports: LEAF_IMPORTS, bytesMax: 57_800 },
-  { name: 'leaf with channels', imports: { ...LEAF_IMPORTS, './channels': 'createChannels' }, bytesMax: 73_000 },
-  { name: 'leaf with a store', imports: { ...LEAF_IMPORTS, './store': 'createStore' }, bytesMax: 102_500 },
+  { name: 'leaf', imports: LEAF_IMPORTS, bytesMax: 57_900 },
+  { name: 'leaf with channels', imports: { ...LEAF_IMPORTS, './channels': 'createChannels' }, bytesMax: 73_100 },
+  { name: 'leaf with a store', imports: { ...LEAF_IMPORTS, './store': 'createStore' }, bytesMax: 102_400 },
 ];
 
 /** Pages that have no limit, but must not get code that they do not need from the chunks either. */
@@ -41,7 +41,7 @@ const OTHER_PAGES = [
 ];
 
 /** The single file has a leaf and a client, which share about half of the client's code. */
-const SINGLE_BYTES_MAX = 72_800;
+const SINGLE_BYTES_MAX = 72_900;
 
 /**
  * What the built package may add to a page's sources. Source: measured; stray constants add up to 300 bytes, and a chunk

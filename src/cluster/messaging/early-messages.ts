@@ -1,6 +1,9 @@
 /**
  * Keeps the direct messages that reach a starting member before their handler is registered. Their
  * senders are not held up: a program may never register that handler.
+ *
+ * Handlers often follow `await createStore()`, which can take minutes, so that time does not count. Broadcasts that
+ * arrive meanwhile are not kept, because most may be for other members. Only their types are noted, for a `gap`.
  */
 
 import type { Clock } from '../../base/clock.js';
@@ -8,12 +11,14 @@ import { HANDLER_CALL_BYTES } from '../../base/memory-costs.js';
 import type { TypeKey } from '../../messages/message-types.js';
 
 /**
- * How long messages are kept: from the start, and again from the first contact and from a store's opening.
- * Source: guess, a slow database connection.
+ * How long messages are kept, from the start and again from the first contact. Source: guess, a slow database
+ * connection.
  */
 const KEEP_MS = 10_000;
 /** Source: the size of the backlog, which takes them next. */
 const BYTES_MAX = 16 * 1024 * 1024;
+/** Source: guess, more than an application defines. */
+const MISSED_TYPES_MAX = 1000;
 
 export interface EarlyMessage {
   readonly type: TypeKey;
@@ -24,12 +29,13 @@ export interface EarlyMessage {
 }
 
 export class EarlyMessages {
-  /** Present while a store opens, which keeps the period from ending: the types of broadcasts without a handler. */
-  missed: Set<TypeKey> | undefined;
   #kept: EarlyMessage[] = [];
   readonly #types = new Set<TypeKey>();
+  readonly #missed = new Set<TypeKey>();
   #bytes = 0;
   #untilMs: number;
+  /** Present while a store opens. */
+  #pausedAtMs: number | undefined;
   #hasMet = false;
   #cancelTimer: (() => void) | undefined;
 
@@ -45,6 +51,15 @@ export class EarlyMessages {
     return this.#bytes === 0;
   }
 
+  get isPaused(): boolean {
+    return this.#pausedAtMs !== undefined;
+  }
+
+  /** Whether a new handler may have something waiting for it. */
+  get awaitsHandlers(): boolean {
+    return !this.isEmpty || this.#missed.size > 0;
+  }
+
   /** Whether messages of a type are kept. Later ones must not overtake them. */
   has(type: TypeKey): boolean {
     return !this.isEmpty && this.#types.has(type);
@@ -52,12 +67,15 @@ export class EarlyMessages {
 
   /** Called when another member is discovered. The first call restarts the period, because a join may be slow. */
   met(): void {
-    if (!this.#hasMet) this.restart();
+    if (!this.#hasMet) this.#untilMs += KEEP_MS - this.#leftMs();
     this.#hasMet = true;
   }
 
-  restart(): void {
-    this.#untilMs = this.clock.now() + KEEP_MS;
+  /** Stops the time of the period, or lets it run on. A period that has ended does not begin again. */
+  pause(isPaused: boolean): void {
+    const nowMs = this.clock.now();
+    this.#untilMs = nowMs + this.#leftMs();
+    this.#pausedAtMs = isPaused ? nowMs : undefined;
   }
 
   /** Whether a message of this size can be kept now. */
@@ -83,6 +101,21 @@ export class EarlyMessages {
     return taken;
   }
 
+  /** Notes a broadcast that had no handler during a pause. */
+  miss(type: TypeKey): void {
+    if (this.#missed.size < MISSED_TYPES_MAX) this.#missed.add(type);
+  }
+
+  /** Whether broadcasts of some types may have been missed. Below the limit, each type is reported once. */
+  takeMissed(isWanted: (type: TypeKey) => boolean): boolean {
+    const missed = this.#missed;
+    if (this.#leftMs() <= 0) missed.clear();
+    const { size } = missed;
+    if (size === MISSED_TYPES_MAX) return true;
+    for (const type of missed) if (isWanted(type)) missed.delete(type);
+    return missed.size < size;
+  }
+
   /** Discards all kept messages. */
   clear(): void {
     this.#cancelTimer?.();
@@ -91,12 +124,12 @@ export class EarlyMessages {
   }
 
   #leftMs(): number {
-    return this.missed ? KEEP_MS : this.#untilMs - this.clock.now();
+    return this.#untilMs - (this.#pausedAtMs ?? this.clock.now());
   }
 
   #expire(): void {
     const leftMs = this.#leftMs();
-    if (leftMs > 0) this.#cancelTimer = this.clock.schedule(leftMs, () => this.#expire());
+    if (leftMs > 0) this.#cancelTimer = this.clock.schedule(this.isPaused ? KEEP_MS : leftMs, () => this.#expire());
     else this.clear();
   }
 }
