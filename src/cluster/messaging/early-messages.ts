@@ -106,13 +106,12 @@ export class EarlyMessages {
     if (this.#missed.size < MISSED_TYPES_MAX) this.#missed.add(type);
   }
 
-  /** Whether broadcasts of some types may have been missed. Below the limit, each type is reported once. */
+  /** Whether broadcasts of some types were missed, and forgets those. At the limit, any type may have been missed. */
   takeMissed(isWanted: (type: TypeKey) => boolean): boolean {
     const missed = this.#missed;
     if (this.#leftMs() <= 0) missed.clear();
     const { size } = missed;
-    if (size === MISSED_TYPES_MAX) return true;
-    for (const type of missed) if (isWanted(type)) missed.delete(type);
+    for (const type of missed) if (size === MISSED_TYPES_MAX || isWanted(type)) missed.delete(type);
     return missed.size < size;
   }
 
@@ -120,6 +119,7 @@ export class EarlyMessages {
   clear(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
+    this.#missed.clear();
     if (!this.isEmpty) this.discarded(this.take(() => true));
   }
 

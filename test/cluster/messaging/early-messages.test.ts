@@ -1,7 +1,8 @@
 /** Direct messages that arrive before their handler is registered. */
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
+import { EarlyMessages } from '../../../src/cluster/messaging/early-messages.js';
 import { type Cluster, defineMessage, defineRequest } from '../../../src/index.js';
-import { alone, code, pair, recorder, settled } from '../../support/cluster-harness.js';
+import { alone, code, pair, recorder, settled, VirtualClock } from '../../support/cluster-harness.js';
 
 const job = defineMessage<number | Uint8Array>('job');
 const note = defineMessage<number | Uint8Array>(200);
@@ -133,4 +134,34 @@ test('requests and broadcasts are not kept', async () => {
   const got = collect(b, job);
   await h.clock.advance(20_000);
   expect([got, b.stats().messagesWithoutHandler]).toEqual([[], 0]);
+});
+
+test('a first contact during a pause leaves 10 s, not more', async () => {
+  const clock = new VirtualClock();
+  const early = new EarlyMessages(clock, () => {});
+  early.pause(true);
+  await clock.advance(20_000);
+  early.met();
+  early.pause(false);
+  await clock.advance(9900);
+  expect(early.hasRoom(1)).toBe(true);
+  await clock.advance(200);
+  expect(early.hasRoom(1)).toBe(false);
+});
+
+test('the noted types have a limit', () => {
+  const early = new EarlyMessages(new VirtualClock(), () => {});
+  for (let n = 0; n < 2000; n++) early.miss(`type-${n}`);
+  expect(early.takeMissed(() => false)).toBe(true);
+});
+
+test('a pause at the end of the period wakes the member rarely', async () => {
+  const clock = new VirtualClock();
+  const early = new EarlyMessages(clock, () => {});
+  await clock.advance(9990);
+  early.pause(true);
+  const schedule = vi.spyOn(clock, 'schedule');
+  early.keep({ type: 'job', from: 'a', bytes: 1, run() {} });
+  await clock.advance(1000);
+  expect(schedule).toHaveBeenCalledOnce();
 });

@@ -60,23 +60,14 @@ test('a handler that missed broadcasts meanwhile gets one gap', async () => {
   expect(got).toEqual(['gap', 3]);
 });
 
-test('broadcasts of a type without handler cause no gap', async () => {
-  const [h, a, b] = await pair();
-  const got = collect(b);
-  const opened = opening(h, b, 1000);
-  await a.broadcast(job, 1);
-  await a.broadcast(other, 2);
-  await h.within(opened, 10_000);
-  await h.clock.advance(1000);
-  expect(got).toEqual([1]);
-});
-
 test('more types than are noted still cause a gap', async () => {
   const [h, a, b] = await pair();
   const started = opening(h, b, 5000).then(() => collect(b));
   for (let n = 0; n < 1001; n++) void a.broadcast(defineMessage(`type-${n}`), n);
   void a.broadcast(job, 1);
   const got = await h.within(started, 10_000);
+  await h.clock.advance(100);
+  b.on(other, () => {});
   await h.clock.advance(100);
   expect(got).toEqual(['gap']);
 });
@@ -113,4 +104,47 @@ test('stores that open again and again do not hide a missing handler', async () 
     await h.clock.advance(5000);
   }
   expect(b.stats().messagesWithoutHandler).toBe(1);
+});
+
+test('only the handler of a missed type causes the gap', async () => {
+  const [h, a, b] = await pair();
+  const opened = opening(h, b, 1000);
+  await a.broadcast(other, 1);
+  await h.within(opened, 10_000);
+  const got = collect(b);
+  await h.clock.advance(100);
+  expect(got).toEqual([]);
+  b.on(other, () => {});
+  await h.clock.advance(100);
+  expect(got).toEqual(['gap']);
+});
+
+test('broadcasts that were handled cause no gap when another handler follows', async () => {
+  const [h, a, b] = await pair();
+  const got = collect(b);
+  const opened = opening(h, b, 1000);
+  await a.broadcast(job, 1);
+  await h.within(opened, 10_000);
+  b.on(other, () => {});
+  await h.clock.advance(100);
+  expect(got).toEqual([1]);
+});
+
+test('without an opening store, a late handler gets no gap', async () => {
+  const [h, a, b] = await pair();
+  await a.broadcast(job, 1);
+  await h.clock.advance(300);
+  const got = collect(b);
+  await h.clock.advance(100);
+  expect(got).toEqual([]);
+});
+
+test('a member that has closed emits no gap', async () => {
+  const [h, a, b] = await pair();
+  const opened = opening(h, b, 1000);
+  await a.broadcast(job, 1);
+  await h.within(opened, 10_000);
+  const got = collect(b);
+  await h.within(b.close(), 1000);
+  expect(got).toEqual([]);
 });
