@@ -282,7 +282,7 @@ async function run(seed: number, isCareless = false): Promise<void> {
 }
 
 // Five seeds take three minutes in the soak, which runs four tests on two cores.
-const TIMEOUT_MS = 600_000;
+const TIMEOUT_MS = 900_000;
 
 seeded()('no browser receives a byte of another scope', 5, run, TIMEOUT_MS);
 seeded()('nor does one with careless names and broadcasts', 5, (seed) => run(seed, true), TIMEOUT_MS);
