@@ -68,6 +68,12 @@ function idleCost(rows) {
       [`${smallest} members: CPU, ms/s`, ofSize(rows, smallest), ({ cpuMs }) => cpuMs],
       [`${smallest} members: memory, MB`, ofSize(rows, smallest), ({ rss }) => rss / 2 ** 20],
     ]),
+    ...rows
+      .filter(({ downs }) => downs > 0)
+      .map(
+        ({ kind, members, downs }) =>
+          `The ${members} members of ${kind} were not idle: they declared a healthy member dead ${number(downs)} times. All clusters shared the machine's cores.`,
+      ),
   );
 }
 
