@@ -2,13 +2,13 @@
 import { expect, test } from 'vitest';
 import { type Cluster, defineMessage } from '../../../src/index.js';
 import { createStore } from '../../../src/modules/store/store.js';
-import { pair } from '../../support/cluster-harness.js';
+import { type Harness, pair } from '../../support/cluster-harness.js';
 
 const job = defineMessage<number>('job');
 const other = defineMessage<number>('other');
 
 /** A store that opens after a while. */
-async function opening(h, member: Cluster, ms: number, name = 'default') {
+async function opening(h: Harness, member: Cluster, ms: number, name = 'default') {
   const open = () => new Promise<never[]>((resolve) => h.clock.schedule(ms, () => resolve([])));
   await createStore(member, { name, storage: { open, save: async () => {}, close: async () => {} } });
 }
@@ -47,9 +47,9 @@ test('they are discarded when the rest of 10 s has passed', async () => {
 test('a handler that missed broadcasts meanwhile gets one gap', async () => {
   const [h, a, b] = await pair();
   const started = opening(h, b, 1000)
-    .then(() => new Promise((resolve) => h.clock.schedule(20, resolve)))
+    .then(() => new Promise<void>((resolve) => h.clock.schedule(20, resolve)))
     .then(() => opening(h, b, 1000, 'second'))
-    .then(() => new Promise((resolve) => h.clock.schedule(20, resolve)))
+    .then(() => new Promise<void>((resolve) => h.clock.schedule(20, resolve)))
     .then(() => collect(b));
   for (const n of [1, 2]) await a.broadcast(job, n);
   const got = await h.within(started, 10_000);
