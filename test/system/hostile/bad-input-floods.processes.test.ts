@@ -226,8 +226,10 @@ test('a fake member cannot confirm itself by guessing', async () => {
 });
 
 test('a member that invents others cannot exceed the table limit', async () => {
-  const victim = await startVictim({ limits: { membersMax: 500 } });
-  const peer = await startPeer(victim);
+  // On a busy machine, a probe finds an invented member silent, and its end is then reported as a gap.
+  const timing = { probeIntervalMs: 60_000 };
+  const victim = await startVictim({ limits: { membersMax: 500 }, timing });
+  const peer = await startPeer(victim, { timing });
   const heap = heapBytes();
   const frames = Array.from({ length: 4 * SHARE }, (_, i) => {
     const records = inventedFrom(i * 2000, 2000).map((n) => inventedRecord(n));
